@@ -335,8 +335,18 @@ impl ControlPlaneWriter {
     /// [`Self::on_written`], [`Self::on_write_failed`] or [`Self::dequeue`].
     pub(super) fn next_writes(&self, now: Instant) -> Option<Vec<ResourceKey>> {
         self.writes.ready_at(now).filter(|at| *at <= now)?;
-        let keys = self.writes.keys.iter().take(self.batch_size);
-        Some(keys.map(|(_, key)| key.clone()).collect())
+        let mut keys = Vec::from_iter(self.unstaged_writes().take(self.batch_size).cloned());
+        if keys.is_empty() {
+            let staged = self.writes.keys.iter().take(self.batch_size);
+            keys.extend(staged.map(|(_, key)| key.clone()));
+        }
+        Some(keys)
+    }
+
+    /// Returns the queued writes that are plain, or not yet known to be staged.
+    fn unstaged_writes(&self) -> impl Iterator<Item = &ResourceKey> {
+        let keys = self.writes.keys.iter().map(|(_, key)| key);
+        keys.filter(|key| !self.rollouts.staging.contains(key))
     }
 
     /// Handles a successful request that writes or stages documents.
@@ -374,13 +384,13 @@ impl ControlPlaneWriter {
         }
     }
 
-    /// Returns resources of one kind that can be deleted concurrently. Deletions wait for writes,
+    /// Returns resources of one kind that can be deleted concurrently. Deletions wait for plain writes,
     /// which may remove the last reference to them.
     pub(super) fn next_deletions(
         &self,
         now: Instant,
     ) -> Option<(&'static Descriptor, Vec<ResourceKey>)> {
-        let is_ready = |at: &Instant| *at <= now && self.writes.keys.is_empty();
+        let is_ready = |at: &Instant| *at <= now && self.unstaged_writes().next().is_none();
         self.deletions.ready_at(now).filter(is_ready)?;
         let (last, _) = self.deletions.keys.last()?;
         let keys = self.deletions.keys.iter().rev().take(MAX_DELETIONS);
@@ -418,6 +428,7 @@ impl ControlPlaneWriter {
 
     /// Cancels the request for a resource, and any later one.
     pub(super) fn dequeue(&mut self, key: &ResourceKey) {
+        self.rollouts.staging.remove(key);
         self.cancel_timer(key);
         if let Some(position) = self.position(key) {
             let queued = (position, key.clone());

@@ -117,6 +117,8 @@ pub(super) struct Rollouts {
     candidates: BTreeSet<ResourceKey>,
     /// Candidates that their object no longer has, and whose rollout no other request ends.
     orphans: BTreeSet<ResourceKey>,
+    /// The queued writes that are known to be staged. Other writes and deletions do not wait for them.
+    pub(super) staging: BTreeSet<ResourceKey>,
     /// Resources whose condition may have changed.
     changed: BTreeSet<ResourceKey>,
     /// When to list the rollouts.
@@ -136,6 +138,7 @@ impl Rollouts {
         now: Instant,
     ) {
         self.orphans.remove(key);
+        self.staging.remove(key);
         // The deletion of a stored resource ends its rollout.
         if state == DesiredState::Absent && !is_stored {
             self.withdraw(key, now);
@@ -238,8 +241,13 @@ impl ControlPlaneWriter {
         now: Instant,
     ) -> (Vec<ResourceKey>, Option<RolloutSettings>) {
         let (mut plain, mut staged, mut first) = (Vec::new(), Vec::new(), None);
+        let mut may_have_plain = false;
         for key in keys {
-            match self.rollouts.decide(&key, request(&key), now) {
+            let decision = self.rollouts.decide(&key, request(&key), now);
+            // A plain write may follow it in the queue.
+            may_have_plain |=
+                decision.0 == Step::Stage && self.rollouts.staging.insert(key.clone());
+            match decision {
                 (Step::Hold, _) => self.dequeue(&key),
                 (Step::Write, _) => plain.push(key),
                 (Step::Stage, settings) if first.is_none() || first == settings => {
@@ -249,7 +257,7 @@ impl ControlPlaneWriter {
                 (Step::Stage, _) => {}
             }
         }
-        if plain.is_empty() {
+        if plain.is_empty() && !may_have_plain {
             (staged, first)
         } else {
             (plain, None)

@@ -243,6 +243,32 @@ fn plain_writes_precede_one_request_for_each_setting() {
 }
 
 #[test]
+fn plain_writes_and_deletions_do_not_wait_for_staging() {
+    let Process {
+        mut writer,
+        now,
+        requests,
+    } = Process::new(None, true);
+    let (plain, deleted) = (gateway("plain"), gateway("deleted"));
+    writer.observe(list([(gateway("a"), true), (deleted.clone(), true)]), now);
+    enqueue(&mut writer, &[plain.clone(), deleted.clone()]);
+    writer.plan(now, |key| if *key == deleted { Absent } else { Present });
+    writer.batch_size = 1;
+    let select = |writer: &mut ControlPlaneWriter| {
+        let keys = writer.next_writes(now).unwrap();
+        writer
+            .select_request(keys, |key| requests.get(key).cloned(), now)
+            .0
+    };
+    assert_eq!(select(&mut writer), []);
+    assert_eq!(select(&mut writer), std::slice::from_ref(&plain));
+    assert!(writer.next_deletions(now).is_none());
+    writer.on_written(&[plain], 1);
+    assert_eq!(writer.next_deletions(now).unwrap().1, [deleted]);
+    assert_eq!(select(&mut writer), [gateway("a")]);
+}
+
+#[test]
 fn refused_generation_is_staged_again_and_never_written() {
     let mut process = Process::new(Some(Refused), false);
     assert_eq!(
