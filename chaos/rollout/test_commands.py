@@ -2,6 +2,7 @@
 
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -71,6 +72,23 @@ def test_paused_rollout_does_not_block_queue_forever(site):
     first.wait_for("Paused")
     site.roll_out([site.route("next", "/next", ["blue"])], *STAGES).wait_for("Progressing")
     first.wait_for("Aborted")
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_concurrent_starts_are_deduplicated_and_limited(deployment, site):
+    start = ["apply", "-f", "-", "--owner=test", f"--rollout={deployment.strategy(PAUSE)}", "-o=json"]
+
+    def start_all(documents):
+        with ThreadPoolExecutor(len(documents)) as pool:
+            return list(pool.map(lambda document: deployment.run(*start, documents=[document]), documents))
+
+    results = start_all([site.app("green")] * 12)
+    assert all(own.returncode == 0 for own in results), results
+    assert len({json.loads(own.stdout)["rollout"]["name"] for own in results}) == 1
+    deployment.abort_all()
+
+    results = start_all([site.route(f"parallel-{index}", f"/{index}", ["blue"]) for index in range(12)])
+    assert sum(own.returncode == 0 for own in results) == 8, results
 
 
 @pytest.mark.parametrize("api", APIS)

@@ -11,6 +11,6 @@ mod record;
 pub use document::{Content, Document, Staging, preview};
 pub use progress::CommandRefused;
 pub use record::{
-    Author, Record, ResourceDigests, Rollout, RolloutDocuments, RunningRollout, ZoneVerdict,
-    is_record_kind,
+    Author, LastAdmission, Record, ResourceDigests, Rollout, RolloutDocuments, RunningRollout,
+    ZoneVerdict, is_record_kind,
 };

@@ -29,13 +29,14 @@ pub fn is_record_kind(kind: &str) -> bool {
     let kinds = [
         Rollout::KIND,
         RolloutDocuments::KIND,
+        LastAdmission::KIND,
         RunningRollout::KIND,
         ZoneVerdict::KIND,
     ];
     kinds.contains(&kind)
 }
 
-/// A value that is stored under the name of its rollout.
+/// A value that is stored under the name of its rollout, except for the one [`LastAdmission`].
 pub trait Record: Serialize + DeserializeOwned {
     /// The kind in its key.
     const KIND: &'static str;
@@ -269,6 +270,24 @@ pub struct RolloutDocuments(pub Vec<Document>);
 
 impl Record for RolloutDocuments {
     const KIND: &'static str = "RolloutDocuments";
+}
+
+/// The name and the attempt of the rollout that was admitted last.
+///
+/// An admission depends on the other rollouts, but cannot have a precondition for one that is created
+/// concurrently. Every admission therefore writes this record, so that only one of them commits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastAdmission(String, u32);
+
+impl Record for LastAdmission {
+    const KIND: &'static str = "RolloutAdmission";
+}
+
+impl LastAdmission {
+    /// Returns the change that records the admission of `rollout`, unless another is recorded after `view`.
+    pub fn change(view: &View, rollout: &Rollout) -> Change {
+        Self(rollout.status.name.clone(), rollout.status.attempt).put(view, "last")
+    }
 }
 
 /// What a zone needs to serve a candidate. It is the spec of a [`ZoneRollout`].

@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use torii_api_types::rollout::{RolloutPhase, Signal};
 use torii_auth::{Identity, Principal};
 use torii_resource::{Mode, Outcome, ParsedResource, ResourceKey, Stamp, registry};
-use torii_rollout::{Content, Document, Record as _, Rollout, RolloutDocuments, Staging};
+use torii_rollout::{
+    Content, Document, LastAdmission, Record as _, Rollout, RolloutDocuments, Staging,
+};
 use torii_store::{Change, ClusterVersion, Op, Proposal, ResourceChange, View};
 
 use super::requirements::{Strategies, supersede};
@@ -285,7 +287,7 @@ impl Admission<'_> {
         self,
         rollout: &mut Rollout,
         documents: Vec<Document>,
-    ) -> Result<[Change; 2], Problem> {
+    ) -> Result<[Change; 3], Problem> {
         rollout.set_documents(self.view, &documents);
         let (count, name) = (documents.len(), &rollout.status.name);
         let documents = RolloutDocuments(documents).put(self.view, name);
@@ -303,7 +305,8 @@ impl Admission<'_> {
                 "this user or namespace already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
             )));
         }
-        Ok([rollout.to_change(self.view), documents])
+        let admission = LastAdmission::change(self.view, rollout);
+        Ok([rollout.to_change(self.view), documents, admission])
     }
 }
 
