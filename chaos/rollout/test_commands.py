@@ -93,7 +93,7 @@ def test_concurrent_starts_are_deduplicated_and_limited(deployment, site):
 
 @pytest.mark.parametrize("api", APIS)
 def test_case_18_required_rollout_refuses_plain_writes(deployment, site):
-    strategy = deployment.strategy(PAUSE, requiredFor={"meshes": ["default"]} if site.is_kuma else {"namespaces": ["shop"]})
+    strategy = deployment.strategy(*STAGES, requiredFor={"meshes": ["default"]} if site.is_kuma else {"namespaces": ["shop"]})
     try:
         before = deployment.get("/torii/status")["revision"]
         error = refused(deployment, "apply", "-f", "-", "--owner=test", documents=[site.app("green")])
@@ -107,10 +107,19 @@ def test_case_18_required_rollout_refuses_plain_writes(deployment, site):
         assert "(emergency: incident 42)" in record["by"] and "incident 42" in deployment.torii("audit")
         assert "--emergency" in refused(deployment, "undo", record["revision"])
 
-        rollout = Rollout(deployment, json.loads(deployment.apply(site.app("blue"), flags=["--owner=test", "--rollout", "-o=json"])))
-        rollout.wait_for("Paused", strategy=strategy)
+        start = ["--owner=test", "--rollout", "-o=json"]
+        assert "--emergency" in refused(deployment, "apply", "-f", "-", *start, "--expect=failed", documents=[site.app("blue")])
+        rollout = Rollout(deployment, json.loads(deployment.apply(site.app("blue"), flags=[*start, "--expect=slow"])))
+        rollout.wait_for("Progressing", strategy=strategy)
+        assert "--emergency" in refused(deployment, "rollout", "promote", rollout.name)
+        rollout.command("pause")
         rollout.command("promote")
-        rollout.wait_for("Completed")
+        assert "--emergency" in refused(deployment, "rollout", "promote", rollout.name)
+        rollout.command("promote", "--emergency=incident 43")
+        rollout.wait_for("Paused", stage=1)
+        assert "incident 43" in deployment.torii("audit")
+        rollout.command("promote")
+        assert "Ignored signals: slow" in rollout.wait_for("Completed")["message"]
     finally:
         deployment.torii("delete", "rolloutstrategy", strategy)
 

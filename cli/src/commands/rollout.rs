@@ -14,6 +14,7 @@ use crate::error::{Exit, Failure};
 use crate::output::rollout::{headline, render, render_list};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 
+use self::flags::EmergencyArg;
 use super::wait::WaitArgs;
 use super::{connect, diff};
 
@@ -58,8 +59,10 @@ enum RolloutSubcommand {
     List(CommonArgs),
     Status(ShowRollout),
     /// End a pause, skip the rest of the current stage, or move a queued rollout to the front
-    #[command(after_help = "Examples:\n  torii rollout promote")]
-    Promote(RolloutTarget),
+    #[command(
+        after_help = "Examples:\n  torii rollout promote\n  torii rollout promote --emergency 'incident 42'    skip a stage of a required rollout"
+    )]
+    Promote(EmergencyTarget),
     /// Keep a rollout in its stage until it is promoted; it can still roll back
     #[command(after_help = "Examples:\n  torii rollout pause")]
     Pause(RolloutTarget),
@@ -70,7 +73,7 @@ enum RolloutSubcommand {
     Abort(RolloutTarget),
     /// Start a rollout again from its first stage
     #[command(after_help = "Examples:\n  torii rollout retry")]
-    Retry(RolloutTarget),
+    Retry(EmergencyTarget),
 }
 
 #[derive(Args, Debug)]
@@ -91,6 +94,15 @@ struct RolloutTarget {
 
     #[command(flatten)]
     common: CommonArgs,
+}
+
+#[derive(Args, Debug)]
+struct EmergencyTarget {
+    #[command(flatten)]
+    emergency: EmergencyArg,
+
+    #[command(flatten)]
+    target: RolloutTarget,
 }
 
 /// Show a rollout's stages, and the evidence from each zone
@@ -121,15 +133,19 @@ struct StatusOutput<'a> {
 
 impl Rollout {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (target, command) = match self.command {
+        let (target, command, reason) = match self.command {
             RolloutSubcommand::List(common) => return list(&common, terminal).await,
             RolloutSubcommand::Status(status) => return status.run(terminal).await,
-            RolloutSubcommand::Promote(target) => (target, RolloutCommand::Promote),
-            RolloutSubcommand::Pause(target) => (target, RolloutCommand::Pause),
-            RolloutSubcommand::Abort(target) => (target, RolloutCommand::Abort),
-            RolloutSubcommand::Retry(target) => (target, RolloutCommand::Retry),
+            RolloutSubcommand::Promote(own) => {
+                (own.target, RolloutCommand::Promote, own.emergency.reason)
+            }
+            RolloutSubcommand::Pause(target) => (target, RolloutCommand::Pause, None),
+            RolloutSubcommand::Abort(target) => (target, RolloutCommand::Abort, None),
+            RolloutSubcommand::Retry(own) => {
+                (own.target, RolloutCommand::Retry, own.emergency.reason)
+            }
         };
-        let client = connect(&target.common.connection, terminal)?;
+        let client = connect(&target.common.connection, terminal)?.with_emergency(reason);
         let name = target.resolve(&client, Some(command)).await?;
         let rollout = client.command_rollout(&name, command).await?;
         match target.common.output {

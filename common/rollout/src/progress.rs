@@ -289,6 +289,13 @@ impl Rollout {
         self.status.zones = kept.collect();
     }
 
+    /// Returns whether `promote` would now end a stage that the health gate is still judging.
+    pub fn is_awaiting_verdict(&self) -> bool {
+        // A stage with `pause` is `Progressing` until the next step.
+        let stage = self.strategy.stages.get(self.status.stage);
+        self.status.phase == Phase::Progressing && !stage.is_some_and(|stage| stage.pause)
+    }
+
     /// Applies a command of `user`. For `Retry` it only checks the phase: the caller admits the change again
     /// and calls [`Self::enqueue`].
     ///
@@ -330,6 +337,10 @@ impl Rollout {
     /// Records that the change is stored.
     pub fn complete(&mut self, now: Timestamp) {
         let mut message = "the change is stored, and all proxies get it".to_owned();
+        if !self.status.expected.is_empty() {
+            let names = Vec::from_iter(self.status.expected.iter().map(ToString::to_string));
+            message += &format!(". Ignored signals: {}", names.join(", "));
+        }
         if !self.status.unverified.is_empty() {
             let name = &self.status.name;
             message += &format!(". Parts are unverified: see `torii rollout status {name}`");

@@ -118,6 +118,7 @@ impl Admission<'_> {
                 documents.retain(|own| seen.insert(own.key.clone()));
             }
             proposal.changes.extend(self.store(&mut new, documents)?);
+            strategies.check_expected(&new, principal)?;
             rollout = Some(new.status.name.clone());
         }
         let ended = supersede(view, keys.into_iter(), &new.status.name, now);
@@ -168,6 +169,7 @@ impl Admission<'_> {
         strategies.choose(Some(&strategy), &documents, caller)?;
         rollout.enqueue(strategies.resolve(&strategy, &api.mode)?, now);
         let mut changes = Vec::from(self.store(&mut rollout, documents)?);
+        strategies.check_expected(&rollout, caller)?;
         changes.extend(supersede(view, rollout.keys(), &name, now));
         Ok(changes)
     }

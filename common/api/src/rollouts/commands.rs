@@ -14,6 +14,7 @@ use torii_store::{Change, Proposal, Store, View};
 
 use super::admission::{Admission, user_name};
 use super::read::{RolloutReader, wait_for_record};
+use super::requirements::Strategies;
 use crate::authn::request::AuthenticatedRequest;
 use crate::inspect::{InsightSource, local_zone};
 use crate::resources::batch::parse_flag;
@@ -27,7 +28,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Promotes, pauses, aborts or retries a rollout.
 ///
 /// The caller must be allowed to write its change. In a zone, an admin can also abort the rollout of the
-/// global control plane.
+/// global control plane. Where a rollout is required, promoting a running stage needs the header
+/// `Torii-Emergency`.
 #[utoipa::path(
     post, path = "/torii/rollouts/{name}/{command}", operation_id = "commandRollout", tag = "Changes",
     params(
@@ -92,6 +94,10 @@ fn plan(
     {
         let hint = "only an admin may change the order of the queue";
         return Err(permissions.denied("promote a queued rollout", hint).into());
+    }
+    if command == RolloutCommand::Promote && rollout.is_awaiting_verdict() {
+        let (action, alternative) = ("promoting a running stage", "Wait for the stage to end");
+        Strategies::new(view).check_skip(&rollout, &request.principal, action, alternative)?;
     }
     let before = rollout.clone();
     let result = rollout.command(command, &request.identity.to_string(), now);

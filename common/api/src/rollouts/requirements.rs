@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use torii_api_types::problem::Parameter;
-use torii_api_types::rollout::EMERGENCY_HEADER;
+use torii_api_types::rollout::{EMERGENCY_HEADER, Signal};
 use torii_api_types::status::has_status;
 use torii_auth::Principal;
 use torii_resource::kinds::RolloutStrategy;
@@ -77,6 +77,51 @@ impl<'a> Strategies<'a> {
         }
     }
 
+    /// Checks that the caller may take an `action` that skips the health gate of a rollout.
+    ///
+    /// # Errors
+    /// Returns 409 if one of its resources requires a rollout, unless the caller has declared an emergency.
+    pub(super) fn check_skip(
+        &self,
+        rollout: &Rollout,
+        principal: &Principal,
+        action: &str,
+        alternative: &str,
+    ) -> Result<(), Problem> {
+        let mut keys = rollout.keys().filter(|_| principal.emergency().is_none());
+        match keys.find_map(|key| Some((key, *self.required_for(key).first()?))) {
+            None => Ok(()),
+            Some((key, name)) => Err(emergency_required(
+                name,
+                &format!(
+                    "{key} requires the RolloutStrategy {name}, and {action} would skip its health gate. {alternative}"
+                ),
+            )),
+        }
+    }
+
+    /// Checks that the caller may turn off the signals that a rollout expects. `torii-kube` is exempt, as
+    /// for a plain write.
+    ///
+    /// # Errors
+    /// Fails as [`Self::check_skip`] does, if `failed` is among them.
+    pub(super) fn check_expected(
+        &self,
+        rollout: &Rollout,
+        principal: &Principal,
+    ) -> Result<(), Problem> {
+        let status = &rollout.status;
+        if status.expected.contains(&Signal::Failed) && status.namespace.is_empty() {
+            self.check_skip(
+                rollout,
+                principal,
+                "`--expect failed`",
+                "Apply the change without that signal",
+            )?;
+        }
+        Ok(())
+    }
+
     /// Returns a strategy as it runs on this control plane. A zone keeps only its own stages.
     ///
     /// # Errors
@@ -129,20 +174,28 @@ pub(crate) fn check_plain_write(
         let is_forwarded = latest.is_some_and(|own| own.label(label::CLUSTER).is_some())
             && api.permissions(principal.identity()).is_admin();
         if result.outcome != Outcome::Unchanged && !is_forwarded {
-            let mut problem = Problem::conflict(format!(
-                "the RolloutStrategy {name} requires a rollout to change {}; nothing was stored. Run `torii apply --rollout={name}`, or add --emergency REASON (the header Torii-Emergency), which is audited",
+            let refusal = format!(
+                "the RolloutStrategy {name} requires a rollout to change {}; nothing was stored. Run `torii apply --rollout={name}`",
                 change.key
-            ));
-            // By this field, the console knows to ask for a reason.
-            problem.parameters.push(Parameter {
-                field: EMERGENCY_HEADER.to_owned(),
-                reason: format!("is required to skip the RolloutStrategy {name}"),
-                ..Parameter::default()
-            });
-            return Err(problem);
+            );
+            return Err(emergency_required(name, &refusal));
         }
     }
     Ok(())
+}
+
+/// Returns the error for a request that skips `strategy` without a reason. `refusal` ends with the usual fix.
+fn emergency_required(strategy: &str, refusal: &str) -> Problem {
+    let mut problem = Problem::conflict(format!(
+        "{refusal}, or add --emergency REASON (the header Torii-Emergency), which is audited"
+    ));
+    // By this field, the console knows to ask for a reason.
+    problem.parameters.push(Parameter {
+        field: EMERGENCY_HEADER.to_owned(),
+        reason: format!("is required to skip the RolloutStrategy {strategy}"),
+        ..Parameter::default()
+    });
+    problem
 }
 
 /// Returns the changes that end each unfinished rollout, except `kept`, that has one of `keys`.

@@ -421,7 +421,7 @@ fn render_feedback(form: &EditForm, feedback: &Feedback) -> Markup {
             Feedback::RolloutRequired(error) => div #review {
                 (emergency::notice(error))
                 (rollout_controls(form))
-                (emergency::controls("Apply"))
+                (emergency::controls("Apply without a rollout"))
             },
             Feedback::Reviewed(batch, plan) => div #review {
                 @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (with_code(warning)) } })) }

@@ -1,11 +1,11 @@
 //! Asks for a reason when a write is refused because a RolloutStrategy requires a rollout.
 
+use axum::http::HeaderMap;
 use axum::http::request::Builder;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{IntoResponse as _, Redirect, Response};
 use maud::{Markup, html};
 use torii_api_types::rollout::EMERGENCY_HEADER;
 
-use super::resource::to_revision;
 use crate::page::{ConsoleError, ConsolePage, PageRequest};
 use crate::view::widgets::{Tone, callout, with_code};
 
@@ -33,21 +33,22 @@ pub(super) fn controls(label: &str) -> Markup {
     html! {
         div.card.options {
             label { "Emergency reason, for the audit log" input name="emergency" maxlength="200"; }
-            button.danger name="action" value="apply" { (label) " without a rollout" }
+            button.danger name="action" value="apply" { (label) }
         }
     }
 }
 
-/// Sends a write without a body, and redirects to its revision. If it needs a reason, returns a form
-/// that has the `hidden` fields.
+/// Sends a write without a body, and redirects to the page that `next` derives from the response. If the
+/// write needs a reason, returns a form that has the `hidden` fields.
 pub(super) async fn send_or_ask(
     request: &PageRequest,
     write: Builder,
     label: &str,
     hidden: Markup,
+    next: impl FnOnce(&HeaderMap) -> Redirect,
 ) -> Response {
     match request.rest.send(write, String::new()).await {
-        Ok(response) => to_revision(response.headers()).into_response(),
+        Ok(response) => next(response.headers()).into_response(),
         Err(error) if is_required(&error) => {
             let body = html! {
                 (notice(&error))

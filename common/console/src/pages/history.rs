@@ -15,6 +15,7 @@ use torii_resource::audit::AuditRecord;
 use torii_resource::{Outcome, ResourceKey};
 
 use super::emergency;
+use super::resource::to_revision;
 use crate::fleet::{self, StateLabel};
 use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
@@ -386,7 +387,14 @@ pub(super) async fn undo(
 ) -> Result<Response, ConsoleError> {
     let post = Request::post(format!("/torii/undo/{}", requested_revision(&request)?));
     let post = emergency::with_reason(post, &form.emergency);
-    Ok(emergency::send_or_ask(&request, post, "Undo", html! {}).await)
+    Ok(emergency::send_or_ask(
+        &request,
+        post,
+        "Undo without a rollout",
+        html! {},
+        to_revision,
+    )
+    .await)
 }
 
 #[cfg(test)]

@@ -349,5 +349,12 @@ pub(super) async fn delete(
     let delete = Request::delete(path).header(IF_MATCH, &form.etag);
     let delete = emergency::with_reason(delete, &form.emergency);
     let hidden = html! { input type="hidden" name="etag" value=(form.etag); };
-    Ok(emergency::send_or_ask(&request, delete, "Delete", hidden).await)
+    Ok(emergency::send_or_ask(
+        &request,
+        delete,
+        "Delete without a rollout",
+        hidden,
+        to_revision,
+    )
+    .await)
 }

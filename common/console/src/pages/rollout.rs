@@ -2,7 +2,7 @@
 
 use axum::Form;
 use axum::http::Request;
-use axum::response::Redirect;
+use axum::response::{Redirect, Response};
 use maud::{Markup, html};
 use serde::Deserialize;
 use torii_api_types::batch::AppliedBatch;
@@ -12,10 +12,11 @@ use torii_api_types::rollout::{
 };
 use torii_resource::http_path::encode_segment;
 
+use super::emergency;
 use super::history::changed_resources;
 use crate::fleet::StateLabel;
 use crate::links;
-use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::page::{ConsolePage, PageRequest, PageResult};
 use crate::view::code;
 use crate::view::widgets::{PAGE_SIZE, Tone, badge, callout, card, empty, paged, time, with_code};
 
@@ -138,15 +139,16 @@ fn commands(request: &PageRequest, rollout: &RolloutStatus) -> Markup {
 #[derive(Deserialize)]
 pub(super) struct CommandForm {
     command: RolloutCommand,
+    #[serde(default)]
+    emergency: String,
 }
 
-pub(super) async fn submit(
-    request: PageRequest,
-    Form(form): Form<CommandForm>,
-) -> Result<Redirect, ConsoleError> {
+pub(super) async fn submit(request: PageRequest, Form(form): Form<CommandForm>) -> Response {
     let post = Request::post(format!("{}/{}", api_path(&request), form.command));
-    request.rest.send(post, String::new()).await?;
-    Ok(Redirect::to(&links::rollout(&request.parameter("name"))))
+    let post = emergency::with_reason(post, &form.emergency);
+    let hidden = html! { input type="hidden" name="command" value=(form.command); };
+    let back = Redirect::to(&links::rollout(&request.parameter("name")));
+    emergency::send_or_ask(&request, post, "Skip the health gate", hidden, |_| back).await
 }
 
 fn unverified(rollout: &RolloutStatus) -> Markup {

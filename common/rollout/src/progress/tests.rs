@@ -111,6 +111,19 @@ fn promote_after_pause_resumes_same_stage() {
 }
 
 #[test]
+fn only_running_stage_awaits_verdict() {
+    assert!(!queued(json!({"stages": [{}]}), 0).is_awaiting_verdict());
+    assert!(!started(json!({"stages": [{"pause": true}]})).is_awaiting_verdict());
+    let rollout = &mut started(json!({"stages": [{}]}));
+    for (next, expected) in [(Pause, false), (Promote, true)] {
+        command(rollout, next);
+        assert_eq!(rollout.is_awaiting_verdict(), expected, "{next}");
+    }
+    step(rollout, [State::InsufficientTraffic; 2]);
+    assert!(!rollout.is_awaiting_verdict());
+}
+
+#[test]
 fn queue_runs_one_rollout_and_follows_commands() {
     let mut all = [0, 1, 2].map(|second| queued(json!({"stages": [{}]}), second));
     let next = |all: &mut [Rollout]| Some(Rollout::start_next(all, at(3))?.status.name.clone());
