@@ -159,6 +159,13 @@ def test_tenant_rolls_out_only_own_routes(deployment, site):
     for user, document in [(other, site.app("green")), (token, site.rejected_gateway()), (token, site.route("app", hostnames=["blog.example.com"]))]:
         assert "not allowed" in refused(deployment, *start, f"--token={user}", documents=[document])
 
+    # The tenant's retry does not run with the rights of the admin, nor does the admin's retry add them.
+    retried = site.roll_out([site.route("retried", "/retried", ["blue"])], PAUSE)
+    for flags in ([f"--token={token}"], []):
+        retried.command("retry", *flags)
+        assert retried.status()["author"] == owner
+    retried.command("abort")
+
     rollout = site.roll_out([site.app("green")], STAGES[0], flags=[f"--token={token}"])
     rollout.canary()
     assert owner in rollout.command("status", f"--token={token}")

@@ -126,8 +126,9 @@ impl Admission<'_> {
         Ok((proposal, StartResult { rollout, results }))
     }
 
-    /// Plans the next attempt of a rollout. It keeps its author, so that an admin's retry does not give a
-    /// tenant's change more rights.
+    /// Plans the next attempt of a rollout. The caller becomes its author, so that a tenant does not use
+    /// the rights of an admin. An admin's retry keeps the author, so that a tenant's change gains no rights.
+    /// A rollout of `torii-kube` keeps its author too, because Kubernetes has admitted its objects.
     pub(super) fn retry(
         self,
         caller: &Principal,
@@ -151,7 +152,14 @@ impl Admission<'_> {
                 "an object of rollout {name} has changed in Kubernetes since. Change the others there to start a new rollout"
             )));
         }
-        if user_name(caller.identity()) == Some(&rollout.status.author) {
+        let is_admin = api
+            .access
+            .at(view)
+            .permissions(caller.identity())
+            .is_admin();
+        if user_name(caller.identity()) == Some(&rollout.status.author)
+            || !is_admin && rollout.status.namespace.is_empty()
+        {
             set_author(&mut rollout, caller);
         }
         let author = self.author(&rollout)?;
