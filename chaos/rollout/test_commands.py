@@ -91,6 +91,20 @@ def test_concurrent_starts_are_deduplicated_and_limited(deployment, site):
     assert sum(own.returncode == 0 for own in results) == 8, results
 
 
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_retry_does_not_prune_resource_of_another_owner(deployment, site):
+    moved = site.route("moved", "/moved", ["blue"])
+    site.serve(site.app("blue"), moved, flags=())
+    rollout = site.roll_out([site.gateway()], PAUSE, flags=["--prune"])
+    try:
+        deployment.apply(moved, flags=["--owner=other", "--take-over"])
+        rollout.wait_for("Superseded")
+        rollout.command("retry")
+        assert [own["resource"]["name"] for own in rollout.status()["resources"]] == ["app.shop"]
+    finally:
+        deployment.torii("delete", "httproute", "moved.shop")
+
+
 @pytest.mark.parametrize("api", APIS)
 def test_case_18_required_rollout_refuses_plain_writes(deployment, site):
     strategy = deployment.strategy(*STAGES, requiredFor={"meshes": ["default"]} if site.is_kuma else {"namespaces": ["shop"]})

@@ -17,7 +17,7 @@ use super::requirements::{Strategies, supersede};
 use crate::api::Api;
 use crate::authn::authz;
 use crate::resources::batch::put_intent;
-use crate::resources::owner_label::BatchOwner;
+use crate::resources::owner_label::{BatchOwner, owner_of};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::write::{self, BatchError, DryRunResult};
 use crate::server::problem::{Problem, title};
@@ -164,12 +164,22 @@ impl Admission<'_> {
         }
         let author = self.author(&rollout)?;
         let mut intents = intents(view, &stored_documents(view, &rollout)?);
+        if let Some(owner) = rollout.author.owner.as_deref() {
+            // The owner prunes only what it still owns.
+            let is_owned = |key: &ResourceKey| {
+                view.get(key)
+                    .is_some_and(|own| owner_of(&own.labels) == Some(owner))
+            };
+            intents.retain(|own| matches!(own.op, WriteOp::Put(_)) || is_owned(own.key()));
+        }
         // An old creation time would win over the resources that were created since.
         intents.iter_mut().for_each(|intent| intent.created = None);
         let admitted = self.admit(&author, &intents, owner(&rollout).as_ref());
         let documents = admitted.map_err(describe)?.documents;
         if documents.is_empty() {
-            let reason = format!("the change of rollout {name} is stored already");
+            let reason = format!(
+                "the change of rollout {name} is stored already, or prunes only what its owner no longer owns"
+            );
             return Err(Problem::conflict(reason));
         }
         let strategies = Strategies::new(view);
