@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from clients import HOST
-from replicas import APIS, NUMBERS, PAUSE, Rollout, stage
+from replicas import APIS, NUMBERS, PAUSE, Rollout, stage, wait
 from resources import secret
 
 COMMANDS = ["promote", "pause", "abort", "retry"]
@@ -158,12 +158,12 @@ def test_invalid_rollout_stores_nothing(deployment, site):
     assert "unused" not in deployment.torii("audit")
 
 
-def add_tenant(deployment, namespace, hostname):
+def add_tenant(deployment, namespace, hostname, *token_flags):
     """Returns the name and the token of a new user who may only edit the routes of a namespace."""
     name = f"tenant-{next(NUMBERS)}"
     binding = {"subjects": [{"type": "User", "name": name}], "roles": ["route-editor"], "scope": {"namespaces": [namespace], "hostnames": [hostname]}}
     deployment.apply({"type": "AccessRoleBinding", "name": "default"}, {"type": "AccessRoleBinding", "name": name, **binding})
-    return name, deployment.torii("generate", "user-token", "--name", name)
+    return name, deployment.torii("generate", "user-token", "--name", name, *token_flags)
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute"])
@@ -212,3 +212,14 @@ def test_revoked_author_cannot_complete(deployment, site, revoke):
         status = rollout.wait_until(lambda status: status["phase"] in ("Failed", "Aborted"))
         traffic.wait_for("blue")
     assert re.search("not allowed|revoked", status["message"]) and rollout.revisions(site.kind) == [], status
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_author_is_revoked_by_name_after_token_expiry(deployment, site):
+    name, token = add_tenant(deployment, "shop", HOST, "--valid-for=20s")
+    rollout = site.roll_out([site.app("green")], PAUSE, flags=[f"--token={token}"])
+    wait(lambda: deployment.open("/torii/rollouts", token=token).status == 401)
+    rollout.wait_for("Paused")
+    deployment.torii("tokens", "revoke", "--name", name)
+    assert "revoked" in rollout.wait_for("Failed")["message"]
+    assert "revoked" in refused(deployment, "rollout", "retry", rollout.name)

@@ -143,7 +143,8 @@ async fn revoke(request: &AuthenticatedRequest, id: &str) -> Result<(), StoreErr
     let key = TokenFamily::User.revocations_for_mode(&request.api.mode);
     let view = request.api.store.linearizable().await?;
     let stored = view.get(&key).map(|stored| &**stored);
-    let Some(spec) = with_revocations(stored, &[id], Timestamp::now()) else {
+    let rollout_tokens = token_records::rollout_tokens(&view);
+    let Some(spec) = with_revocations(stored, &[id], &rollout_tokens, Timestamp::now()) else {
         return Ok(());
     };
     let change = Change {
@@ -196,8 +197,8 @@ mod tests {
     fn revocation_list_drops_only_logins_that_expired_long_ago() {
         let now = Timestamp::now();
         let hours = |hours| now + jiff::SignedDuration::from_hours(hours);
-        let [old, just_expired, valid] =
-            [-2, 0, 1].map(|offset| LoginId::generate(hours(offset)).to_string());
+        let [old, of_rollout, just_expired, valid] =
+            [-2, -2, 0, 1].map(|offset| LoginId::generate(hours(offset)).to_string());
         let list = |spec| torii_resource::Resource {
             key: TokenFamily::User.revocations(),
             labels: [].into(),
@@ -205,11 +206,20 @@ mod tests {
             created: torii_resource::Stamp::default(),
             modified: torii_resource::Stamp::default(),
         };
-        let first = with_revocations(None, &[&old, &just_expired, "other"], hours(-3));
-        let second = with_revocations(Some(&list(first.unwrap())), &[&valid], now);
+        let kept = [TokenRecord {
+            id: of_rollout.clone(),
+            ..TokenRecord::default()
+        }];
+        let first = with_revocations(
+            None,
+            &[&old, &of_rollout, &just_expired, "other"],
+            &[],
+            hours(-3),
+        );
+        let second = with_revocations(Some(&list(first.unwrap())), &[&valid], &kept, now);
         let keys = torii_auth::KeyRing::from_resources([&list(second.unwrap())]);
         let is_revoked = |id: &str| keys.is_revoked(&TokenFamily::User, id);
         assert!(is_revoked(&valid) && is_revoked(&just_expired) && is_revoked("other"));
-        assert!(!is_revoked(&old));
+        assert!(!is_revoked(&old) && is_revoked(&of_rollout));
     }
 }

@@ -70,8 +70,13 @@ async fn try_revoke(
     selector: &RevokeRequest,
 ) -> Result<Response, Problem> {
     let view = request.api.store.linearizable().await?;
-    let records =
+    let mut records =
         token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
+    for token in token_records::rollout_tokens(&view) {
+        if records.iter().all(|own| own.id != token.id) {
+            records.push(token);
+        }
+    }
     let selected = select_tokens(selector, records)?;
     let mut ids_by_family: BTreeMap<TokenFamily, Vec<&str>> = BTreeMap::new();
     for token in &selected {
@@ -165,10 +170,11 @@ fn select_tokens(
 }
 
 /// Returns the spec of a revocation list with `ids` added, or `None` if it already contains them.
-/// Drops the IDs of logins that have expired.
+/// Drops the IDs of logins that have expired, unless they are among `rollout_tokens`.
 pub(crate) fn with_revocations(
     stored: Option<&Resource>,
     ids: &[&str],
+    rollout_tokens: &[TokenRecord],
     now: Timestamp,
 ) -> Option<Bytes> {
     let data = stored
@@ -189,7 +195,10 @@ pub(crate) fn with_revocations(
     if list.len() == original_len {
         return None;
     }
-    list.retain(|id| !LoginId::parse(id).is_some_and(|id| id.is_obsolete(now)));
+    list.retain(|id| {
+        !LoginId::parse(id).is_some_and(|id| id.is_obsolete(now))
+            || rollout_tokens.iter().any(|own| own.id == *id)
+    });
     let secret = Secret {
         data: Some(list.join(",").into_bytes()),
     };
@@ -200,7 +209,8 @@ pub(crate) fn with_revocations(
 /// them.
 fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
     let stored = view.get(key).map(|stored| &**stored);
-    let spec = with_revocations(stored, ids, Timestamp::now())?;
+    let rollout_tokens = token_records::rollout_tokens(view);
+    let spec = with_revocations(stored, ids, &rollout_tokens, Timestamp::now())?;
     Some(WriteIntent {
         op: WriteOp::Put(Box::new(ParsedResource {
             kind: registry::by_name(key.kind.as_str())?,

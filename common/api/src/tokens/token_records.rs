@@ -7,11 +7,13 @@
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use torii_api_types::rollout::RolloutPhase;
 pub use torii_api_types::tokens::TokenRecord;
 use torii_audit::note;
 use torii_auth::token::{self, renewal::Successor};
 use torii_auth::{KeyRing, TokenFamily, TokenKind};
 use torii_resource::ResourceKey;
+use torii_rollout::{Record as _, Rollout};
 use torii_store::{
     Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store, View,
 };
@@ -145,6 +147,22 @@ pub fn unexpired_tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<Toke
         .collect();
     tokens.sort_by(|a, b| (a.expires, &a.id).cmp(&(b.expires, &b.id)));
     tokens
+}
+
+/// Returns the token of each rollout that can still complete or be retried. A rollout outlives its author's
+/// token and that token's record, so these must stay revocable.
+pub(crate) fn rollout_tokens(view: &View) -> Vec<TokenRecord> {
+    let rollouts = Rollout::list(view).filter(|own| {
+        own.status.phase != RolloutPhase::Completed && !own.author.token_id.is_empty()
+    });
+    let tokens = rollouts.map(|rollout| TokenRecord {
+        id: rollout.author.token_id,
+        kind: TokenKind::User.to_string(),
+        name: rollout.status.author,
+        expires: Timestamp::MAX,
+        ..TokenRecord::default()
+    });
+    tokens.collect()
 }
 
 /// Returns deletes for the records of expired tokens and, above the limit, of those that expire
