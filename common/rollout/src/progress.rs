@@ -1,5 +1,7 @@
 //! The state machine of a rollout: the queue, the stages and the commands of operators.
 
+use std::cell::LazyCell;
+
 use jiff::Timestamp;
 
 use torii_api_types::rollout::{
@@ -40,11 +42,35 @@ impl Rollout {
     }
 
     /// Returns the one of the unfinished `rollouts` that runs now, and starts it if it is queued.
-    pub fn start_next(rollouts: &mut [Self], now: Timestamp) -> Option<&mut Self> {
-        let ready = rollouts
-            .iter_mut()
-            .filter(|own| !own.status.phase.is_finished() && (own.has_started || !own.is_held));
-        let order = |own: &&mut Self| (!own.has_started, !own.is_promoted, own.status.created_at);
+    ///
+    /// Sources take turns: the one that ran least recently is next, according to all `stored` rollouts. Those
+    /// are read only if one must be chosen from the queue.
+    pub fn start_next(
+        rollouts: &mut [Self],
+        stored: impl IntoIterator<Item = Self>,
+        now: Timestamp,
+    ) -> Option<&mut Self> {
+        let is_ready =
+            |own: &Self| !own.status.phase.is_finished() && (own.has_started || !own.is_held);
+        let is_idle = !rollouts.iter().any(|own| is_ready(own) && own.has_started);
+        let stored = LazyCell::new(|| Vec::from_iter(stored));
+        let last_run = |rollout: &Self| {
+            let of_source = stored.iter().filter(|own| own.has_same_source(rollout));
+            of_source
+                .map(|own| own.stage_since)
+                .max()
+                .unwrap_or_default()
+        };
+        let order = |own: &&mut Self| {
+            let turn = is_idle.then(|| last_run(own));
+            (
+                !own.has_started,
+                !own.is_promoted,
+                turn,
+                own.status.created_at,
+            )
+        };
+        let ready = rollouts.iter_mut().filter(|own| is_ready(own));
         let next = ready.min_by_key(order)?;
         if !next.has_started {
             (next.has_started, next.is_promoted, next.stage_since) = (true, false, now);

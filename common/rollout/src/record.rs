@@ -108,7 +108,7 @@ pub struct Rollout {
     pub digests: Vec<ResourceDigests>,
     /// The store's epoch when the attempt began.
     pub epoch: u64,
-    /// When the stage began.
+    /// When the stage began. Until a retry starts, this is the last stage of the earlier attempt.
     pub stage_since: Timestamp,
     /// When the phase began.
     pub phase_since: Timestamp,
@@ -229,6 +229,13 @@ impl Rollout {
         self.status.resources = resources.collect();
         self.digests = Vec::from_iter(documents.iter().map(|own| ResourceDigests::new(view, own)));
         self.epoch = view.epoch();
+    }
+
+    /// Returns whether both rollouts are from one namespace of `torii-kube`, or else from one user.
+    pub fn has_same_source(&self, other: &Self) -> bool {
+        let (own, other) = (&self.status, &other.status);
+        own.namespace == other.namespace
+            && (!own.namespace.is_empty() || own.author == other.author)
     }
 
     /// Returns the keys of the resources that it changes.

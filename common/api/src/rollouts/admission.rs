@@ -320,7 +320,7 @@ impl Admission<'_> {
             )));
         }
         let others = Rollout::unfinished(self.view).filter(|own| own.status.name != *name);
-        if others.filter(|own| has_same_source(own, rollout)).count() >= MAX_QUEUED {
+        if others.filter(|own| own.has_same_source(rollout)).count() >= MAX_QUEUED {
             return Err(Problem::conflict(format!(
                 "this user or namespace already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
             )));
@@ -442,13 +442,8 @@ fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
         .collect()
 }
 
-fn has_same_source(left: &Rollout, right: &Rollout) -> bool {
-    let (left, right) = (&left.status, &right.status);
-    left.namespace == right.namespace && (!left.namespace.is_empty() || left.author == right.author)
-}
-
 fn is_alike(left: &Rollout, right: &Rollout) -> bool {
-    has_same_source(left, right)
+    left.has_same_source(right)
         && left.status.strategy == right.status.strategy
         && left.status.expected == right.status.expected
 }

@@ -153,7 +153,7 @@ pub(crate) async fn settle(store: &Store, name: &str) -> View {
             let view = store.view();
             let stored = Rollout::get(&view, name)?;
             let mut all = Vec::from_iter(Rollout::unfinished(&view));
-            let next = Rollout::start_next(&mut all, clock::now())?;
+            let next = Rollout::start_next(&mut all, Rollout::list(&view), clock::now())?;
             if next.status.name != name || stored.has_started && !stored.is_promoted {
                 return Some(());
             }

@@ -48,7 +48,7 @@ impl Reconciler for RolloutReconciler {
         }
         let is_queued = |own: &Rollout| own.status.phase == RolloutPhase::Queued;
         let has_queue = rollouts.iter().any(is_queued);
-        if let Some(running) = Rollout::start_next(&mut rollouts, now) {
+        if let Some(running) = Rollout::start_next(&mut rollouts, Rollout::list(view), now) {
             plan.requeue_at = now.checked_add(REPORT_INTERVAL).ok();
             let zones = running.zone_statuses(&self.zones.0.zones(), now);
             if let Err(problem) = self.check_author(view, running, now) {

@@ -16,7 +16,7 @@ fn queued(strategy: Value, second: i64) -> Rollout {
 
 fn started(strategy: Value) -> Rollout {
     let mut all = [queued(strategy, 0)];
-    Rollout::start_next(&mut all, at(0)).unwrap().clone()
+    Rollout::start_next(&mut all, [], at(0)).unwrap().clone()
 }
 
 /// Advances with these states of east and west, and returns the phase and the stage.
@@ -126,7 +126,7 @@ fn only_running_stage_awaits_verdict() {
 #[test]
 fn queue_runs_one_rollout_and_follows_commands() {
     let mut all = [0, 1, 2].map(|second| queued(json!({"stages": [{}]}), second));
-    let next = |all: &mut [Rollout]| Some(Rollout::start_next(all, at(3))?.status.name.clone());
+    let next = |all: &mut [Rollout]| Some(Rollout::start_next(all, [], at(3))?.status.name.clone());
     command(&mut all[0], Pause);
     command(&mut all[2], Promote);
     assert_eq!(next(&mut all).unwrap(), "r-2");
@@ -140,6 +140,21 @@ fn queue_runs_one_rollout_and_follows_commands() {
     );
     command(&mut all[1], Abort);
     assert_eq!(next(&mut all), None);
+}
+
+#[test]
+fn sources_take_turns_in_queue() {
+    let mut all = [0, 1, 2, 3, 4].map(|second| queued(json!({"stages": [{}]}), second));
+    for (rollout, author) in all.iter_mut().zip(["ann", "ann", "ann", "bob", "bob"]) {
+        author.clone_into(&mut rollout.status.author);
+    }
+    let order = [10, 11, 12, 13, 14].map(|second| {
+        let stored = all.clone();
+        let next = Rollout::start_next(&mut all, stored, at(second)).unwrap();
+        next.complete(at(second));
+        next.status.name.clone()
+    });
+    assert_eq!(order, ["r-0", "r-3", "r-1", "r-4", "r-2"]);
 }
 
 #[test]
