@@ -78,7 +78,7 @@ pub enum Via {
     AdminSocket,
 }
 
-/// Who sent a request. Every field is verified: nothing is taken from an unverified token.
+/// Who sent a request. Nothing is taken from an unverified token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Caller {
@@ -94,6 +94,10 @@ pub struct Caller {
     /// ID of the caller's token, which `torii tokens revoke` accepts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_id: Option<String>,
+    /// The reason that the caller gives for skipping a required rollout. It is not part of `actor`, because
+    /// events are limited for each actor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub emergency: Option<String>,
 }
 
 impl From<&Identity> for Caller {
@@ -107,6 +111,7 @@ impl From<&Identity> for Caller {
             user,
             groups,
             token_id: None,
+            emergency: None,
         }
     }
 }
@@ -115,6 +120,7 @@ impl From<&Principal> for Caller {
     fn from(principal: &Principal) -> Self {
         Self {
             token_id: principal.token_id().map(str::to_owned),
+            emergency: principal.emergency().map(str::to_owned),
             ..principal.identity().into()
         }
     }

@@ -145,6 +145,9 @@ impl FromRequest<Api> for AuthenticatedRequest {
             .map_err(|error| token_rejection(error).response)?;
         let emergency = emergency(&parts.headers).map_err(IntoResponse::into_response)?;
         let principal = principal.with_emergency(emergency);
+        if emergency.is_some() {
+            torii_audit::note::caller(&principal);
+        }
         Ok(Self {
             api: api.clone(),
             identity: principal.identity().clone(),

@@ -43,6 +43,8 @@ pub(crate) struct RolloutRequest<'a> {
 pub(crate) struct StartResult {
     /// The name of the rollout that has its change.
     pub(crate) rollout: Option<String>,
+    /// Whether the request creates that rollout, joins it or repeats it.
+    pub(crate) outcome: Outcome,
     /// What completion does with each intent.
     pub(crate) results: Vec<DryRunResult>,
 }
@@ -101,6 +103,7 @@ impl Admission<'_> {
         let keys = intents.iter().map(WriteIntent::key).chain(&replaced);
         let keys = BTreeSet::from_iter(keys.filter(|key| !repeated.contains_key(key)));
         let mut rollout = repeated.into_values().next().map(str::to_owned);
+        let mut outcome = Outcome::Unchanged;
         if !documents.is_empty() {
             let open = all.iter().find(|own| {
                 !request.namespace.is_empty()
@@ -108,6 +111,7 @@ impl Admission<'_> {
                     && own.is_open(now)
                     && own.overwritten(view).is_none()
             });
+            outcome = open.map_or(Outcome::Created, |_| Outcome::Updated);
             if let Some(open) = open {
                 new.clone_from(open);
                 // The zones measure their baseline again, with the routes that join.
@@ -123,7 +127,14 @@ impl Admission<'_> {
         }
         let ended = supersede(view, keys.into_iter(), &new.status.name, now);
         proposal.changes.extend(ended);
-        Ok((proposal, StartResult { rollout, results }))
+        Ok((
+            proposal,
+            StartResult {
+                rollout,
+                outcome,
+                results,
+            },
+        ))
     }
 
     /// Plans the next attempt of a rollout. The caller becomes its author, so that a tenant does not use

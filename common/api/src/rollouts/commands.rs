@@ -73,6 +73,9 @@ pub(super) async fn command(
     });
     committed.await.map_err(write::first_problem)?;
     torii_audit::note::change(&Rollout::key(&name), Outcome::Updated);
+    if matches!(command, RolloutCommand::Promote | RolloutCommand::Retry) {
+        note_staged(&request.api.store, &name);
+    }
     let view = settle(&request.api.store, &name).await;
     Ok(Json(reader.get(&view, &name)?).into_response())
 }
@@ -144,6 +147,14 @@ fn plan_in_zone(
     Ok(Vec::from_iter(
         (!status.phase.is_finished()).then(|| verdict.put(view, name)),
     ))
+}
+
+/// Adds the resources that a rollout stages to the audit event of the request.
+pub(crate) fn note_staged(store: &Store, name: &str) {
+    let rollout = Rollout::get(&store.view(), name).unwrap_or_default();
+    for staged in &rollout.status.resources {
+        torii_audit::note::change(&staged.resource, staged.outcome);
+    }
 }
 
 /// Returns the store once the reconciler has started or promoted a rollout, if that is due.

@@ -146,7 +146,14 @@ async fn every_read_of_secret_is_recorded_before_its_response() {
     let watch = format!("/torii/watch?after={}", revision - 1);
     let undo = format!("/torii/undo/{revision}?dryRun=true");
     let staged = external_service().replace("192.0.2.1", "192.0.2.2");
-    let started = ann.send(&Method::POST, "/torii/rollouts", &staged).await;
+    let urgent = ApiClient::connect(&global.port, Some(&token)).await;
+    let urgent = urgent.with_emergency("incident 42");
+    let started = urgent.send(&Method::POST, "/torii/rollouts", &staged).await;
+    let start = json!({"path": "/torii/rollouts", "actor": "user ann", "emergency": "incident 42"});
+    assert_eq!(
+        global.expect(start).await["resources"][1],
+        json!({"type": "ExternalService", "mesh": "default", "name": "psp", "outcome": "Updated"})
+    );
     let started: Value = serde_json::from_str(&started.text).unwrap();
     let staged = format!(
         "/torii/rollouts/{}/changes",

@@ -38,6 +38,13 @@ impl ApiClient {
         }
     }
 
+    /// Gives this emergency reason in every request.
+    pub(super) fn with_emergency(mut self, reason: &str) -> Self {
+        self.credentials
+            .push(("torii-emergency", reason.to_owned()));
+        self
+    }
+
     /// Logs in to the console. The client then has a session in place of the token.
     pub(super) async fn log_in(port: &Port, token: &str) -> Self {
         let mut client = Self::connect(port, None).await;

@@ -15,7 +15,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::inspect::InsightSource;
 use crate::resources::write::{self, BatchError, CommittedWrite};
 use crate::rollouts::admission::{Admission, RolloutRequest, StartResult};
-use crate::rollouts::commands::settle;
+use crate::rollouts::commands::{note_staged, settle};
 use crate::rollouts::read::RolloutReader;
 use crate::server::http_errors::RequestRejection;
 use crate::server::json;
@@ -49,13 +49,21 @@ pub(crate) async fn start(
         let now = clock::now();
         Admission { api, view, now }.start(&request.principal, &batch.intents, &parameters)
     });
-    let (revision, StartResult { rollout, results }) = match started.await {
+    let (
+        revision,
+        StartResult {
+            rollout,
+            outcome,
+            results,
+        },
+    ) = match started.await {
         Ok(started) => started,
         Err(BatchError::Intents(errors)) => return Err(batch.into_problem(errors).into()),
         Err(BatchError::Batch(problem)) => return Err(problem.into()),
     };
-    if rollout.as_ref() == Some(&parameters.name) {
-        torii_audit::note::change(&Rollout::key(&parameters.name), Outcome::Created);
+    if let Some(name) = rollout.as_ref().filter(|_| outcome != Outcome::Unchanged) {
+        torii_audit::note::change(&Rollout::key(name), outcome);
+        note_staged(&api.store, name);
     }
 
     let mut secrets = Vec::new();
