@@ -223,3 +223,19 @@ def test_author_is_revoked_by_name_after_token_expiry(deployment, site):
     deployment.torii("tokens", "revoke", "--name", name)
     assert "revoked" in rollout.wait_for("Failed")["message"]
     assert "revoked" in refused(deployment, "rollout", "retry", rollout.name)
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_other_user_does_not_restart_rolled_back_change(deployment, site):
+    (author, first), (_, second) = (add_tenant(deployment, "shop", HOST) for _ in range(2))
+    flags = ["--owner=test", f"--rollout={deployment.strategy(PAUSE)}", "-o=json"]
+
+    def start(token):
+        result = deployment.run("apply", "-f", "-", *flags, f"--token={token}", documents=[site.app("green")])
+        return json.loads(result.stdout)["rollout"]["name"]
+
+    name = start(first)
+    deployment.abort_all()
+    assert start(second) == name
+    deployment.torii("delete", "accessrolebinding", author)
+    assert start(second) != name

@@ -3,6 +3,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod commands;
+mod duplicates;
 pub(crate) mod read;
 mod reconciler;
 pub(crate) mod requirements;

@@ -1,7 +1,6 @@
 //! Admits the change of a rollout as a plain write is admitted: when it starts, when it is retried, and
 //! when it completes.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
@@ -13,6 +12,8 @@ use torii_rollout::{
 };
 use torii_store::{Change, ClusterVersion, Op, Proposal, ResourceChange, View};
 
+use super::duplicates::{is_alike, newest_by_key, newest_first, repeated_documents};
+use super::read::can_read_all;
 use super::requirements::{Strategies, supersede};
 use crate::api::Api;
 use crate::authn::authz;
@@ -97,12 +98,20 @@ impl Admission<'_> {
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
 
         let all = newest_first(view);
-        let repeated = repeated_documents(view, &all, &new, &documents);
+        let mut repeated = repeated_documents(view, &all, &new, &documents);
+        let is_usable =
+            |own: &&Rollout| own.has_same_source(&new) || self.is_shared(principal, own);
+        if !repeated.values().next().is_some_and(is_usable) {
+            repeated.clear();
+        }
         documents.retain(|own| !repeated.contains_key(&own.key));
         let replaced = self.replaced_keys(principal, request.owner);
         let keys = intents.iter().map(WriteIntent::key).chain(&replaced);
         let keys = BTreeSet::from_iter(keys.filter(|key| !repeated.contains_key(key)));
-        let mut rollout = repeated.into_values().next().map(str::to_owned);
+        let mut rollout = repeated
+            .into_values()
+            .next()
+            .map(|own| own.status.name.clone());
         let mut outcome = Outcome::Unchanged;
         if !documents.is_empty() {
             let open = all.iter().find(|own| {
@@ -221,6 +230,14 @@ impl Admission<'_> {
         }
         let intents = intents(view, &stored_documents(view, rollout)?);
         authz::write::check(write::write_context(api, caller, view, &policy), &intents).map(drop)
+    }
+
+    /// Returns whether the rollout of another user can stand for the caller's request. The caller must be able
+    /// to read it, and its author to complete it.
+    fn is_shared(self, caller: &Principal, rollout: &Rollout) -> bool {
+        let permissions = self.api.permissions(caller.identity());
+        stored_documents(self.view, rollout).is_ok_and(|all| can_read_all(&permissions, &all))
+            && self.complete(rollout).is_ok()
     }
 
     /// Returns the keys of the rollouts that a request with `prune` replaces. It states all that its owner
@@ -439,53 +456,4 @@ fn describe(error: BatchError) -> Problem {
         Some(first) => format!("{key}: {}: {}", first.field, first.reason),
         None => format!("{key}: {}: {}", problem.title, problem.detail),
     })
-}
-
-fn newest_first(view: &View) -> Vec<Rollout> {
-    let mut all = Vec::from_iter(Rollout::list(view));
-    all.sort_by_key(|own| (own.status.phase.is_finished(), Reverse(own.phase_since)));
-    all
-}
-
-fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
-    let all = newest_first.iter().rev();
-    all.flat_map(|own| own.keys().map(move |key| (key, own)))
-        .collect()
-}
-
-fn is_alike(left: &Rollout, right: &Rollout) -> bool {
-    left.has_same_source(right)
-        && left.status.strategy == right.status.strategy
-        && left.status.expected == right.status.expected
-}
-
-/// Returns the documents that repeat an earlier request, each with the name of its rollout. A pipeline or a
-/// restarted `torii-kube` must neither restart a rollout nor bring back a change that was rolled back.
-fn repeated_documents<'a>(
-    view: &View,
-    newest_first: &'a [Rollout],
-    new: &Rollout,
-    documents: &[Document],
-) -> BTreeMap<ResourceKey, &'a str> {
-    let newest = newest_by_key(newest_first);
-    let found = documents.iter().filter_map(|document| {
-        let earlier = *newest.get(&document.key)?;
-        let is_over = [RolloutPhase::Completed, RolloutPhase::Superseded];
-        let is_repeated = !is_over.contains(&earlier.status.phase)
-            && is_alike(earlier, new)
-            && earlier.has_change(view, document);
-        is_repeated.then_some((&document.key, earlier))
-    });
-    let found = Vec::from_iter(found);
-    // The files of a user are one change, whereas Kubernetes objects change one by one.
-    let is_same_change = found.len() == documents.len()
-        && found.iter().all(|(_, own)| {
-            std::ptr::eq(*own, found[0].1) && own.status.resources.len() == documents.len()
-        });
-    let found = found
-        .into_iter()
-        .filter(|_| is_same_change || !new.status.namespace.is_empty());
-    found
-        .map(|(key, own)| (key.clone(), own.status.name.as_str()))
-        .collect()
 }

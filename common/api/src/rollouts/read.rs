@@ -11,7 +11,7 @@ use http::StatusCode;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::ConsistencyParameter;
 use torii_api_types::rollout::{RolloutList, RolloutPhase, RolloutStatus};
-use torii_auth::Identity;
+use torii_auth::{Identity, Permissions};
 use torii_resource::{Mode, Resource, Revision};
 use torii_rollout::{
     Content, Document, Record as _, Rollout, RolloutDocuments, RunningRollout, Staging,
@@ -125,16 +125,20 @@ impl RolloutReader {
     fn decode(&self, view: &View, record: &Resource) -> Option<Rollout> {
         let rollout = Rollout::from_record(record)?;
         let permissions = self.api.permissions(&self.caller);
-        let can_read = |document: &Document| {
-            let mut versions = document.stable.iter().chain(&document.candidate);
-            versions.all(|own| permissions.can_read(&own.to_resource(&document.key)))
-        };
         let is_visible = permissions.can_read_everything()
             || !rollout.status.from_global
                 && (user_name(&self.caller) == Some(&rollout.status.author)
-                    || documents(view, &record.key.name)?.iter().all(can_read));
+                    || can_read_all(&permissions, &documents(view, &record.key.name)?));
         is_visible.then_some(rollout)
     }
+}
+
+/// Returns whether a user may read both versions of each document.
+pub(super) fn can_read_all(permissions: &Permissions, documents: &[Document]) -> bool {
+    documents.iter().all(|document| {
+        let mut versions = document.stable.iter().chain(&document.candidate);
+        versions.all(|own| permissions.can_read(&own.to_resource(&document.key)))
+    })
 }
 
 fn documents(view: &View, name: &str) -> Option<Vec<Document>> {
