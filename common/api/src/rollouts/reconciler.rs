@@ -110,26 +110,55 @@ fn refuse(rollout: &mut Rollout, problem: &Problem, now: Timestamp) {
     rollout.roll_back(RolloutPhase::Failed, &cause, now);
 }
 
-/// Returns the deletes of the finished rollouts beyond the limits. The largest group loses its oldest first,
-/// so that a busy team does not make Torii forget the change of another that was rolled back.
+/// Returns the deletes of the finished rollouts beyond the limits.
 fn expired(view: &View) -> Vec<Change> {
     let mut all = Vec::from_iter(view.list(Rollout::KIND));
     all.sort_by_key(|own| Reverse((own.modified.revision, own.created.time)));
-    let mut counts = BTreeMap::<_, usize>::new();
-    let mut finished = Vec::from_iter(all.into_iter().filter_map(|record| {
-        let rank = counts.entry(Rollout::finished_group(record)?).or_default();
-        *rank += 1;
-        Some((*rank, record))
-    }));
-    finished.sort_by_key(|(rank, _)| *rank);
-    let (mut bytes, mut changes) = (0, Vec::new());
-    for (index, (_, record)) in finished.into_iter().enumerate() {
+    let finished = all.into_iter().filter_map(|record| {
+        let group = Rollout::finished_group(record)?;
         let documents = view.get(&RolloutDocuments::key(&record.key.name));
-        let both = documents.into_iter().chain([record]);
-        bytes += both.clone().map(|own| own.spec.len()).sum::<usize>();
-        if index >= MAX_FINISHED || bytes > MAX_FINISHED_BYTES {
-            changes.extend(both.map(|own| system_change::remove(own)));
+        let both = Vec::from_iter(documents.into_iter().chain([record]));
+        let bytes = both.iter().map(|own| own.spec.len()).sum::<usize>();
+        Some((group, bytes, both))
+    });
+    let records = beyond_limits(finished).into_iter().flatten();
+    records.map(|own| system_change::remove(own)).collect()
+}
+
+/// Chooses the rollouts to delete, from the group and the size in bytes of each. The group with the largest
+/// share of either limit loses its oldest first, so that a busy team does not make Torii forget the change of
+/// another that was rolled back.
+fn beyond_limits<'a, T>(newest_first: impl Iterator<Item = (&'a str, usize, T)>) -> Vec<T> {
+    let mut totals = BTreeMap::<_, (usize, usize)>::new();
+    let mut ranked = Vec::from_iter(newest_first.map(|(group, size, rollout)| {
+        let (count, bytes) = totals.entry(group).or_default();
+        (*count, *bytes) = (*count + 1, *bytes + size);
+        let share = (*count * (MAX_FINISHED_BYTES / MAX_FINISHED)).max(*bytes);
+        (share, size, rollout)
+    }));
+    ranked.sort_by_key(|(share, ..)| *share);
+    let (mut count, mut bytes, mut deleted) = (0, 0, Vec::new());
+    for (_, size, rollout) in ranked {
+        if count < MAX_FINISHED && bytes + size <= MAX_FINISHED_BYTES {
+            (count, bytes) = (count + 1, bytes + size);
+        } else {
+            deleted.push(rollout);
         }
     }
-    changes
+    deleted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn group_that_exceeds_limit_loses_only_own_oldest_rollouts() {
+        for (count, size, kept) in [(10, 4 << 20, 7), (40, 1, 30)] {
+            let busy = (0..count).map(|age| ("busy", size, Some(age)));
+            let other = std::iter::repeat_n(("other", 1_000, None), 20);
+            let expected = Vec::from_iter((kept..count).map(Some));
+            assert_eq!(beyond_limits(busy.chain(other)), expected, "{size}");
+        }
+    }
 }
