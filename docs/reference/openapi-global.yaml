@@ -147,6 +147,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -212,6 +213,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -333,6 +335,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -398,6 +401,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -517,6 +521,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -581,6 +586,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -699,6 +705,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -763,6 +770,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -881,6 +889,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -945,6 +954,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1064,6 +1074,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1107,6 +1118,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1216,6 +1228,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1280,6 +1293,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1398,6 +1412,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1462,6 +1477,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1581,6 +1597,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1624,6 +1641,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1733,6 +1751,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1797,6 +1816,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1915,6 +1935,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1979,6 +2000,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2097,6 +2119,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2161,6 +2184,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2317,6 +2341,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2381,6 +2406,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2499,6 +2525,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2563,6 +2590,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2702,6 +2730,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2766,6 +2795,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2884,6 +2914,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2948,6 +2979,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3178,6 +3210,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3242,6 +3275,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3436,6 +3470,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3500,6 +3535,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3618,6 +3654,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3682,6 +3719,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3802,6 +3840,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3867,6 +3906,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3986,6 +4026,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4050,6 +4091,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4168,6 +4210,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4232,6 +4275,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4350,6 +4394,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4414,6 +4459,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4570,6 +4616,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4634,6 +4681,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4752,6 +4800,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4816,6 +4865,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4934,6 +4984,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4998,6 +5049,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5117,6 +5169,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5160,6 +5213,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5269,6 +5323,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5333,6 +5388,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5452,6 +5508,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5495,6 +5552,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5604,6 +5662,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5668,6 +5727,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5956,6 +6016,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6021,6 +6082,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -6250,6 +6312,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6294,6 +6357,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6760,6 +6824,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6825,6 +6890,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -6946,6 +7012,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7011,6 +7078,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7132,6 +7200,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7197,6 +7266,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7318,6 +7388,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7383,6 +7454,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7504,6 +7576,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7569,6 +7642,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7690,6 +7764,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7755,6 +7830,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7876,6 +7952,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7941,6 +8018,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8062,6 +8140,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8127,6 +8206,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8248,6 +8328,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8313,6 +8394,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8465,6 +8547,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8530,6 +8613,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8651,6 +8735,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8716,6 +8801,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8837,6 +8923,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8902,6 +8989,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9023,6 +9111,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9088,6 +9177,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9209,6 +9299,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9274,6 +9365,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9395,6 +9487,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9460,6 +9553,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9581,6 +9675,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9646,6 +9741,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9767,6 +9863,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9832,6 +9929,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9953,6 +10051,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10018,6 +10117,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10139,6 +10239,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10204,6 +10305,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10325,6 +10427,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10390,6 +10493,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10512,6 +10616,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10556,6 +10661,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -10668,6 +10774,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10733,6 +10840,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10854,6 +10962,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10919,6 +11028,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11040,6 +11150,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11105,6 +11216,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11226,6 +11338,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11291,6 +11404,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11412,6 +11526,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11477,6 +11592,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11598,6 +11714,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11663,6 +11780,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11785,6 +11903,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11829,6 +11948,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -11941,6 +12061,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12006,6 +12127,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12127,6 +12249,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12192,6 +12315,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12313,6 +12437,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12378,6 +12503,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12499,6 +12625,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12564,6 +12691,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12746,6 +12874,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12811,6 +12940,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12932,6 +13062,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12997,6 +13128,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13118,6 +13250,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13183,6 +13316,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13304,6 +13438,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13369,6 +13504,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13490,6 +13626,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13555,6 +13692,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13676,6 +13814,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13741,6 +13880,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13863,6 +14003,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13907,6 +14048,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -14089,6 +14231,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -14153,6 +14296,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15145,6 +15289,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15209,6 +15354,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15403,6 +15549,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15467,6 +15614,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15585,6 +15733,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15649,6 +15798,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15717,6 +15867,190 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /rolloutstrategies:
+    get:
+      tags:
+      - RolloutStrategy
+      summary: Lists RolloutStrategy resources.
+      operationId: listRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategyList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/rolloutstrategies/{name}":
+    get:
+      tags:
+      - RolloutStrategy
+      summary: Returns one RolloutStrategy.
+      operationId: getRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategy
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - RolloutStrategy
+      summary: Creates or replaces one RolloutStrategy.
+      operationId: putRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategy
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - RolloutStrategy
+      summary: Deletes one RolloutStrategy.
+      operationId: deleteRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /secrets:
     get:
       tags:
@@ -15872,6 +16206,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15936,6 +16271,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -16054,6 +16390,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -16118,6 +16455,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -16274,6 +16612,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -16338,6 +16677,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -16456,6 +16796,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -16520,6 +16861,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -18009,6 +18351,7 @@ paths:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -18074,6 +18417,260 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "413":
           $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/rollouts:
+    get:
+      tags:
+      - Changes
+      summary: Lists the queued, running and last 50 finished rollouts.
+      operationId: listRollouts
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The rollouts.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Changes
+      summary: Serves a change from some replicas first, and stores it if they stay healthy.
+      description: |-
+        The body and the owner are those of `PUT /torii/resources`. Repeating the request returns the same
+        rollout, even if that was rolled back.
+      operationId: startRollout
+      parameters:
+      - name: strategy
+        in: query
+        description: >-
+          The name of a RolloutStrategy. Defaults to the one that the resources require,
+          or `default`.
+        required: false
+        schema:
+          type: string
+      - name: expect
+        in: query
+        description: >-
+          The signals that the change is meant to raise, separated by commas. The health
+          gate ignores them.
+        required: false
+        schema:
+          type: string
+      - name: namespace
+        in: query
+        description: |-
+          For `torii-kube`: the namespace of the objects. They join a rollout of that namespace that no proxy
+          serves yet, and a document that is in a running or rolled-back rollout is left there. Only for admins.
+        required: false
+        schema:
+          type: string
+      - name: owner
+        in: query
+        description: |-
+          Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+          another owner.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: prune
+        in: query
+        description: |-
+          Deletes the owner's other resources in the same revision, except Meshes, Zones and
+          credentials. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: takeOver
+        in: query
+        description: Takes over resources that belong to another owner. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+          application/yaml:
+            schema:
+              type: string
+        required: true
+      responses:
+        "200":
+          description: The rollout.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/StartedRollout
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/rollouts/watch:
+    get:
+      tags:
+      - Changes
+      summary: "Streams the list of rollouts: at once, and after each change."
+      operationId: watchRollouts
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: A stream that does not end.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/RolloutList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}":
+    get:
+      tags:
+      - Changes
+      summary: Returns the phase of a rollout, and its evidence in each zone.
+      operationId: getRollout
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The rollout.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}/changes":
+    get:
+      tags:
+      - Changes
+      summary: >-
+        Returns the stable version and the candidate of each resource of a rollout,
+        except those of secrets.
+      operationId: listRolloutChanges
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The changed resources.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AppliedBatch
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}/{command}":
+    post:
+      tags:
+      - Changes
+      summary: Promotes, pauses, aborts or retries a rollout.
+      description: |-
+        The caller must be allowed to write its change. In a zone, an admin can also abort the rollout of the
+        global control plane. Where a rollout is required, promoting a running stage needs the header
+        `Torii-Emergency`.
+      operationId: commandRollout
+      parameters:
+      - name: name
+        in: path
+        description: The name of the rollout.
+        required: true
+        schema:
+          type: string
+      - name: command
+        in: path
+        description: What to do.
+        required: true
+        schema:
+          type: string
+          description: What an operator can do to a rollout.
+          enum:
+          - promote
+          - pause
+          - abort
+          - retry
+      - name: superseded
+        in: query
+        description: "For `torii-kube`, with `abort`: an object was deleted, so the others may be staged again."
+        required: false
+        schema:
+          type: boolean
+      responses:
+        "200":
+          description: The rollout after the command.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          description: The command has no meaning in this phase.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
         "503":
           $ref: "#/components/responses/Unavailable"
         "504":
@@ -18714,6 +19311,7 @@ paths:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The outcome for each resource.
@@ -19189,6 +19787,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -19253,6 +19852,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -19471,6 +20071,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -19515,6 +20116,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -19649,6 +20251,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -19692,6 +20295,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -20076,6 +20680,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -20119,6 +20724,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -20509,6 +21115,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -20573,6 +21180,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -21194,6 +21802,15 @@ components:
       name: Prefer
       in: header
       description: With `wait=0`, a zone responds without waiting for the write to be replicated.
+      required: false
+      schema:
+        type: string
+    Torii-Emergency:
+      name: Torii-Emergency
+      in: header
+      description: |-
+        Why a write skips the rollout that a RolloutStrategy requires, in at most 200 bytes of UTF-8. The
+        audit log records it.
       required: false
       schema:
         type: string

@@ -764,6 +764,13 @@ components:
         proxy:
           type: string
           description: The proxy, as `MESH/NAME`.
+        rollout:
+          type:
+          - string
+          - "null"
+          description: >-
+            The rollout whose candidate the proxy serves. Absent if it serves the stored
+            resources.
         gateway:
           type:
           - string
@@ -844,6 +851,22 @@ components:
           items:
             $ref: "#/components/schemas/EditTrace"
           description: Mutations of the response headers.
+    GateScope:
+      type: object
+      description: The requests of a gateway that the health gate judges together.
+      required:
+      - gateway
+      properties:
+        gateway:
+          $ref: "#/components/schemas/ResourceKey"
+          description: The gateway.
+        port:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: A port. Absent for the changed routes.
+          minimum: 0
     GatewayAddress:
       type: object
       description: An address of a Gateway.
@@ -1072,6 +1095,14 @@ components:
           - $ref: "#/components/schemas/ListedResource"
             description: The MeshGateway or Gateway. Absent if none selects the proxy.
           - type: "null"
+          default: null
+        rollout:
+          type:
+          - string
+          - "null"
+          description: >-
+            The rollout whose candidate the proxy serves. Absent if it serves the stored
+            resources.
           default: null
         listeners:
           type: array
@@ -2525,6 +2556,14 @@ components:
         Response to `GET /torii/proxies/{mesh}/{name}/config`. Each map holds Envoy resources by name,
         in the protobuf JSON mapping. Private keys are masked.
       properties:
+        rollout:
+          type:
+          - string
+          - "null"
+          description: >-
+            The rollout whose candidate the proxy serves. Absent if it serves the stored
+            resources.
+          default: null
         listeners:
           type: object
           description: LDS resources.
@@ -3149,6 +3188,11 @@ components:
           - $ref: "#/components/schemas/ReportedGateway"
             description: The MeshGateway that it serves, if it is a builtin gateway that one selects.
           - type: "null"
+        rollout:
+          type:
+          - string
+          - "null"
+          description: The rollout whose candidate it serves. Absent if it serves the stored resources.
     ReportedProxyType:
       type: string
       description: The role of a proxy.
@@ -3965,6 +4009,248 @@ components:
           description: Mesh of dataplane tokens.
           default: ""
       additionalProperties: false
+    RolloutList:
+      type: object
+      description: Response of `GET /torii/rollouts`, and each line of its watch.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/RolloutStatus"
+          description: The rollouts whose resources the caller may read, the newest first.
+    RolloutPhase:
+      type: string
+      description: How far a rollout is.
+      enum:
+      - Queued
+      - Progressing
+      - Paused
+      - Completed
+      - Failed
+      - Aborted
+      - Superseded
+      - Unknown
+    RolloutResource:
+      type: object
+      description: A resource that a rollout changes.
+      required:
+      - resource
+      - outcome
+      properties:
+        resource:
+          $ref: "#/components/schemas/ResourceKey"
+          description: Its key.
+        outcome:
+          $ref: "#/components/schemas/Outcome"
+          description: What completion does to it.
+        generation:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: The candidate's `metadata.generation`, if it is from Kubernetes.
+    RolloutStatus:
+      type: object
+      description: The state of a rollout.
+      properties:
+        name:
+          type: string
+          description: A generated name.
+          default: ""
+        fromGlobal:
+          type: boolean
+          description: >-
+            Whether a zone lists a rollout of the global control plane. The zone can only
+            abort it.
+          default: false
+        author:
+          type: string
+          description: The user with whose permissions it completes.
+          default: ""
+        namespace:
+          type: string
+          description: The namespace, if `torii-kube` started it.
+          default: ""
+        createdAt:
+          type: string
+          format: date-time
+          description: When it was created or last retried.
+          default: "1970-01-01T00:00:00Z"
+        strategy:
+          type: string
+          description: The name of its RolloutStrategy.
+          default: ""
+        stages:
+          type: array
+          items:
+            type: string
+          description: A description of each stage.
+          default: []
+        stage:
+          type: integer
+          description: The index of the current or last stage, from 0.
+          default: 0
+          minimum: 0
+        attempt:
+          type: integer
+          format: int32
+          description: Starts at 1, and increases with each retry and each change that joins.
+          default: 0
+          minimum: 0
+        phase:
+          $ref: "#/components/schemas/RolloutPhase"
+          description: How far it is.
+          default: Unknown
+        message:
+          type: string
+          description: Why it has this phase, and what to do. It changes only with the cause.
+          default: ""
+        expected:
+          type: array
+          items:
+            $ref: "#/components/schemas/Signal"
+          description: The signals that the health gate ignores.
+          default: []
+          uniqueItems: true
+        resources:
+          type: array
+          items:
+            $ref: "#/components/schemas/RolloutResource"
+          description: The resources that it changes.
+          default: []
+        unverified:
+          type: array
+          items:
+            type: string
+          description: What the stages so far have not verified.
+          default: []
+        revision:
+          oneOf:
+          - $ref: "#/components/schemas/Revision"
+            description: The revision that stored the change, once it is `Completed`.
+          - type: "null"
+          default: null
+        zones:
+          type: array
+          items:
+            $ref: "#/components/schemas/RolloutZoneStatus"
+          description: "The state in each zone: now, or when the rollout ended."
+          default: []
+    RolloutZoneState:
+      type: string
+      description: The state of a stage in a zone.
+      enum:
+      - Waiting
+      - Baseline
+      - Baking
+      - RolledBack
+      - Passed
+      - Unaffected
+      - InsufficientTraffic
+      - Inconclusive
+      - Failed
+      - Aborted
+      - Unsupported
+      - Unknown
+    RolloutZoneStatus:
+      type: object
+      description: What one zone says about a rollout.
+      properties:
+        zone:
+          type: string
+          description: The name of the zone.
+          default: ""
+        rollout:
+          type: string
+          description: The name of the rollout.
+          default: ""
+        attempt:
+          type: integer
+          format: int32
+          description: The attempt that the zone has.
+          default: 0
+          minimum: 0
+        stage:
+          type: integer
+          description: The index of the stage that the zone has.
+          default: 0
+          minimum: 0
+        state:
+          $ref: "#/components/schemas/RolloutZoneState"
+          description: The state of that stage in the zone.
+          default: Unknown
+        message:
+          type: string
+          description: The reason for the state, with its figures.
+          default: ""
+        detail:
+          type: string
+          description: >-
+            An error from Envoy or about another resource. Hidden from a user with limited
+            access.
+          default: ""
+        canaries:
+          type: array
+          items:
+            type: string
+          description: "`MESH/NAME` of the proxies that serve the candidate."
+          default: []
+        unknown:
+          type: array
+          items:
+            type: string
+          description: What the zone cannot verify, such as a proxy without counters.
+          default: []
+        bakedSeconds:
+          type: integer
+          format: int64
+          description: The seconds of this stage that count as bake time.
+          default: 0
+          minimum: 0
+        bakeSeconds:
+          type: integer
+          format: int64
+          description: The bake time of this stage in this zone.
+          default: 0
+          minimum: 0
+        requests:
+          type: integer
+          format: int64
+          description: The candidate's requests in this stage that count toward `minRequests`.
+          default: 0
+          minimum: 0
+        minRequests:
+          type: integer
+          format: int64
+          description: The requests that this stage needs in this zone.
+          default: 0
+          minimum: 0
+        detectable:
+          oneOf:
+          - $ref: "#/components/schemas/Share"
+            description: The smallest share of failed requests that this traffic could have shown.
+          - type: "null"
+          default: null
+        signals:
+          type: array
+          items:
+            $ref: "#/components/schemas/SignalEvidence"
+          description: >-
+            The signals in the last minute on the candidate. Of those that are 0
+            everywhere, only `failed`.
+          default: []
+        alarms:
+          type: array
+          items:
+            $ref: "#/components/schemas/SignalEvidence"
+          description: The alarms of this stage, the oldest first.
+          default: []
+        blocksAnother:
+          type: boolean
+          description: Whether another rollout waits for this one in the zone.
+          default: false
     RootDocument:
       type: object
       description: |-
@@ -4180,6 +4466,77 @@ components:
       enum:
       - warning
       - error
+    Share:
+      type: integer
+      format: int32
+      description: A share of requests, in millionths.
+      minimum: 0
+    Signal:
+      type: string
+      description: A share of requests that the health gate watches.
+      enum:
+      - failed
+      - refused
+      - clientErrors
+      - redirects
+      - slow
+      - silent
+    SignalEvidence:
+      type: object
+      description: One signal of one scope in a window of time.
+      required:
+      - scope
+      - signal
+      - windowSeconds
+      - requests
+      - candidate
+      - baseline
+      properties:
+        scope:
+          $ref: "#/components/schemas/GateScope"
+          description: The requests.
+        signal:
+          $ref: "#/components/schemas/Signal"
+          description: The signal.
+        windowSeconds:
+          type: integer
+          format: int64
+          description: The length of the window.
+          minimum: 0
+        requests:
+          type: integer
+          format: int64
+          description: The requests of the canaries in the window. For `silent`, the expected ones.
+          minimum: 0
+        candidate:
+          $ref: "#/components/schemas/Share"
+          description: The share on the canaries.
+        control:
+          oneOf:
+          - $ref: "#/components/schemas/Share"
+            description: The share on the gateway's other replicas. Absent if they had no request.
+          - type: "null"
+        baseline:
+          $ref: "#/components/schemas/Share"
+          description: The share before the zone served the candidate.
+    StartedRollout:
+      type: object
+      description: Response of `POST /torii/rollouts`.
+      required:
+      - resources
+      properties:
+        resources:
+          $ref: "#/components/schemas/AppliedBatch"
+          description: >-
+            What completion will do to each document. Only new Secrets and ACMECertificates
+            are stored already.
+        rollout:
+          oneOf:
+          - $ref: "#/components/schemas/RolloutStatus"
+            description: |-
+              The rollout. It is an earlier one if that has the same change, even if it was rolled back. Absent
+              if there is nothing to stage.
+          - type: "null"
     Status:
       type: object
       description: Response to `GET /torii/status` on a global or zone control plane.
@@ -26112,6 +26469,175 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    RolloutStrategy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - RolloutStrategy
+          description: The kind of the resource.
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+          description: The name of the resource.
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+          description: Labels by which commands and other resources select this one.
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource was created.
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource last changed.
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            stages:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  zones:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: string
+                    description: >-
+                      Names of zones, or `*`. Defaults to all zones. The zones of earlier stages keep
+                      their canaries.
+                  replicas:
+                    type:
+                    - integer
+                    - string
+                    - "null"
+                    description: "The canaries of each affected gateway in each zone: a number, a percentage such as `25%`, or `all`. Defaults to 1."
+                  bake:
+                    type:
+                    - string
+                    - "null"
+                    pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                    description: How long the canaries must be healthy, from 5s to 24h. Defaults to 5m.
+                  pause:
+                    type:
+                    - boolean
+                    - "null"
+                    description: Waits for `torii rollout promote`. Such a stage has no other field.
+                description: A stage that serves the change from some replicas, or a pause.
+              description: >-
+                The stages, in order. After the last one, the change is stored and all proxies
+                get it. Required.
+            baseline:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                How long a zone measures the stable version before its first stage, from 5s to
+                10m. Defaults to 60s.
+            minRequests:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: "The requests that the candidate must serve in each zone and stage: on the changed routes, or on the affected ports if no existing route changes. Defaults to 300."
+            onInsufficientTraffic:
+              type:
+              - string
+              - "null"
+              enum:
+              - Pause
+              - Proceed
+              - null
+              description: >-
+                What happens if a stage has too few requests after its bake time. Defaults to
+                `Pause`.
+            maxBlockingPause:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                How long a paused rollout may keep another waiting before it is aborted, from
+                1s to 24h. Defaults to 30m.
+            requiredFor:
+              type:
+              - object
+              - "null"
+              properties:
+                meshes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: Names of meshes, or `*`, for Kuma's kinds.
+                namespaces:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: >-
+                    Names of namespaces, or `*`, for Gateway API objects and edge policies, which
+                    are in no mesh.
+              description: >-
+                Where gateways, routes and policies change only with this strategy, or with
+                `--emergency`.
+          description: >-
+            The stages in which `torii apply --rollout` and the annotation
+            `torii.io/rollout` serve a change.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    RolloutStrategyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/RolloutStrategy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     Secret:
       type: object
       properties:
@@ -28862,6 +29388,7 @@ components:
       - $ref: "#/components/schemas/RateLimitPolicy"
       - $ref: "#/components/schemas/ReferenceGrant"
       - $ref: "#/components/schemas/Retry"
+      - $ref: "#/components/schemas/RolloutStrategy"
       - $ref: "#/components/schemas/Secret"
       - $ref: "#/components/schemas/SessionPersistencePolicy"
       - $ref: "#/components/schemas/TCPRoute"

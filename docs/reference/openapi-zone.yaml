@@ -148,6 +148,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -192,6 +193,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -305,6 +307,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -349,6 +352,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -460,6 +464,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -503,6 +508,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -613,6 +619,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -656,6 +663,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -765,6 +773,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -829,6 +838,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -948,6 +958,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -991,6 +1002,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1100,6 +1112,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1164,6 +1177,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1282,6 +1296,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1346,6 +1361,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1464,6 +1480,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1528,6 +1545,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1646,6 +1664,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1710,6 +1729,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -1828,6 +1848,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -1892,6 +1913,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2010,6 +2032,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2074,6 +2097,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2230,6 +2254,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2294,6 +2319,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2412,6 +2438,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2476,6 +2503,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2615,6 +2643,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2679,6 +2708,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -2797,6 +2827,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -2861,6 +2892,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3091,6 +3123,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3155,6 +3188,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3349,6 +3383,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3413,6 +3448,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3531,6 +3567,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3595,6 +3632,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3715,6 +3753,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3780,6 +3819,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -3899,6 +3939,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -3963,6 +4004,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4081,6 +4123,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4145,6 +4188,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4263,6 +4307,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4327,6 +4372,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4483,6 +4529,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4547,6 +4594,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4665,6 +4713,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4729,6 +4778,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -4847,6 +4897,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -4911,6 +4962,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5030,6 +5082,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5073,6 +5126,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5182,6 +5236,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5246,6 +5301,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5364,6 +5420,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5428,6 +5485,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5546,6 +5604,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5610,6 +5669,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -5899,6 +5959,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -5943,6 +6004,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6162,6 +6224,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6227,6 +6290,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -6703,6 +6767,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6747,6 +6812,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6860,6 +6926,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -6904,6 +6971,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -7017,6 +7085,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7061,6 +7130,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -7173,6 +7243,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7238,6 +7309,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7359,6 +7431,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7424,6 +7497,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7545,6 +7619,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7610,6 +7685,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7731,6 +7807,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7796,6 +7873,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -7918,6 +7996,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -7962,6 +8041,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -8074,6 +8154,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8139,6 +8220,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8291,6 +8373,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8356,6 +8439,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8477,6 +8561,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8542,6 +8627,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8663,6 +8749,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8728,6 +8815,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -8849,6 +8937,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -8914,6 +9003,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9035,6 +9125,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9100,6 +9191,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9222,6 +9314,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9266,6 +9359,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -9378,6 +9472,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9443,6 +9538,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9564,6 +9660,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9629,6 +9726,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9750,6 +9848,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -9815,6 +9914,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -9936,6 +10036,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10001,6 +10102,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10122,6 +10224,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10187,6 +10290,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10308,6 +10412,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10373,6 +10478,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10494,6 +10600,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10559,6 +10666,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10680,6 +10788,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10745,6 +10854,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -10866,6 +10976,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -10931,6 +11042,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11052,6 +11164,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11117,6 +11230,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11238,6 +11352,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11303,6 +11418,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11424,6 +11540,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11489,6 +11606,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11610,6 +11728,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11675,6 +11794,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -11797,6 +11917,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11841,6 +11962,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -11954,6 +12076,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -11998,6 +12121,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12111,6 +12235,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12155,6 +12280,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12267,6 +12393,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12332,6 +12459,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -12515,6 +12643,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12559,6 +12688,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12672,6 +12802,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12716,6 +12847,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12829,6 +12961,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -12873,6 +13006,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12986,6 +13120,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13030,6 +13165,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13143,6 +13279,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13187,6 +13324,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13300,6 +13438,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13344,6 +13483,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13456,6 +13596,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13521,6 +13662,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -13713,6 +13855,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -13756,6 +13899,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -14739,6 +14883,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -14803,6 +14948,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -14997,6 +15143,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15061,6 +15208,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15179,6 +15327,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15243,6 +15392,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15311,6 +15461,190 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /rolloutstrategies:
+    get:
+      tags:
+      - RolloutStrategy
+      summary: Lists RolloutStrategy resources.
+      operationId: listRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategyList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/rolloutstrategies/{name}":
+    get:
+      tags:
+      - RolloutStrategy
+      summary: Returns one RolloutStrategy.
+      operationId: getRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategy
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - RolloutStrategy
+      summary: Creates or replaces one RolloutStrategy.
+      operationId: putRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/RolloutStrategy
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - RolloutStrategy
+      summary: Deletes one RolloutStrategy.
+      operationId: deleteRolloutStrategy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /secrets:
     get:
       tags:
@@ -15466,6 +15800,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15530,6 +15865,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15648,6 +15984,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15712,6 +16049,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -15868,6 +16206,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -15932,6 +16271,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -16050,6 +16390,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -16114,6 +16455,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -17406,6 +17748,7 @@ paths:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -17438,6 +17781,260 @@ paths:
           $ref: "#/components/responses/ContentTooLarge"
         "415":
           $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/rollouts:
+    get:
+      tags:
+      - Changes
+      summary: Lists the queued, running and last 50 finished rollouts.
+      operationId: listRollouts
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The rollouts.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Changes
+      summary: Serves a change from some replicas first, and stores it if they stay healthy.
+      description: |-
+        The body and the owner are those of `PUT /torii/resources`. Repeating the request returns the same
+        rollout, even if that was rolled back.
+      operationId: startRollout
+      parameters:
+      - name: strategy
+        in: query
+        description: >-
+          The name of a RolloutStrategy. Defaults to the one that the resources require,
+          or `default`.
+        required: false
+        schema:
+          type: string
+      - name: expect
+        in: query
+        description: >-
+          The signals that the change is meant to raise, separated by commas. The health
+          gate ignores them.
+        required: false
+        schema:
+          type: string
+      - name: namespace
+        in: query
+        description: |-
+          For `torii-kube`: the namespace of the objects. They join a rollout of that namespace that no proxy
+          serves yet, and a document that is in a running or rolled-back rollout is left there. Only for admins.
+        required: false
+        schema:
+          type: string
+      - name: owner
+        in: query
+        description: |-
+          Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+          another owner.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: prune
+        in: query
+        description: |-
+          Deletes the owner's other resources in the same revision, except Meshes, Zones and
+          credentials. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: takeOver
+        in: query
+        description: Takes over resources that belong to another owner. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+          application/yaml:
+            schema:
+              type: string
+        required: true
+      responses:
+        "200":
+          description: The rollout.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/StartedRollout
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/rollouts/watch:
+    get:
+      tags:
+      - Changes
+      summary: "Streams the list of rollouts: at once, and after each change."
+      operationId: watchRollouts
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: A stream that does not end.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/RolloutList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}":
+    get:
+      tags:
+      - Changes
+      summary: Returns the phase of a rollout, and its evidence in each zone.
+      operationId: getRollout
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The rollout.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}/changes":
+    get:
+      tags:
+      - Changes
+      summary: >-
+        Returns the stable version and the candidate of each resource of a rollout,
+        except those of secrets.
+      operationId: listRolloutChanges
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The changed resources.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AppliedBatch
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/torii/rollouts/{name}/{command}":
+    post:
+      tags:
+      - Changes
+      summary: Promotes, pauses, aborts or retries a rollout.
+      description: |-
+        The caller must be allowed to write its change. In a zone, an admin can also abort the rollout of the
+        global control plane. Where a rollout is required, promoting a running stage needs the header
+        `Torii-Emergency`.
+      operationId: commandRollout
+      parameters:
+      - name: name
+        in: path
+        description: The name of the rollout.
+        required: true
+        schema:
+          type: string
+      - name: command
+        in: path
+        description: What to do.
+        required: true
+        schema:
+          type: string
+          description: What an operator can do to a rollout.
+          enum:
+          - promote
+          - pause
+          - abort
+          - retry
+      - name: superseded
+        in: query
+        description: "For `torii-kube`, with `abort`: an object was deleted, so the others may be staged again."
+        required: false
+        schema:
+          type: boolean
+      responses:
+        "200":
+          description: The rollout after the command.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RolloutStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          description: The command has no meaning in this phase.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
         "503":
           $ref: "#/components/responses/Unavailable"
         "504":
@@ -18087,6 +18684,7 @@ paths:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The outcome for each resource.
@@ -18398,6 +18996,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -18462,6 +19061,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -18679,6 +19279,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -18744,6 +19345,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -18886,6 +19488,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -18950,6 +19553,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -19342,6 +19946,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -19406,6 +20011,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -19805,6 +20411,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       requestBody:
         content:
           application/json:
@@ -19869,6 +20476,7 @@ paths:
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
+      - $ref: "#/components/parameters/Torii-Emergency"
       responses:
         "200":
           description: The resource was deleted.
@@ -20109,6 +20717,15 @@ components:
       name: Prefer
       in: header
       description: With `wait=0`, a zone responds without waiting for the write to be replicated.
+      required: false
+      schema:
+        type: string
+    Torii-Emergency:
+      name: Torii-Emergency
+      in: header
+      description: |-
+        Why a write skips the rollout that a RolloutStrategy requires, in at most 200 bytes of UTF-8. The
+        audit log records it.
       required: false
       schema:
         type: string
