@@ -38,7 +38,7 @@ backends, status, redirect, host, path, requestHeaders, responseHeaders, deniedB
 the URL, select one with gateway and mesh. `torii plan --save-tests FILE` writes tests from real requests.
 
 Requests are evaluated as by `torii explain -f`, without a control plane or Envoy. Credentials only have to be present.
-The files need no Dataplanes of the gateways. Only Gateway API routes need their backends, such as Services.
+The files need no Dataplanes of the gateways. A Service that they lack causes a warning, and is assumed to exist.
 
 Exit codes:
   0  all tests pass
@@ -115,6 +115,10 @@ impl RunTests {
             TextFormat::Json => print_document(&report, OutputFormat::Json),
             TextFormat::Yaml => print_document(&report, OutputFormat::Yaml),
         }?;
+        if report.failures(self.require_all_rules) > report.failures(false) {
+            let cause = "the run fails, because --require-all-rules needs a test for each rule";
+            error::note(cause, terminal);
+        }
         Ok(if report.failures(self.require_all_rules) == 0 {
             Exit::Success
         } else {

@@ -1,11 +1,11 @@
 //! Stands in for `torii-kube`, so that a Gateway can be evaluated from its own manifests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::gateway_api::configuration_problems;
 use torii_index::{Index, ProxyId};
-use torii_ir::{Category, Diagnostic};
+use torii_ir::{Category, Diagnostic, ResourceRef};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
 use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_api::{
@@ -94,6 +94,27 @@ pub(super) fn problems(index: &Index) -> Vec<Diagnostic> {
         }));
     }
     found
+}
+
+/// Returns a warning for each Service that routes use, and that is not among `resources`.
+pub(super) fn assumed_services(index: &Index, resources: &[Arc<Resource>]) -> Vec<Diagnostic> {
+    let gateways = index.api_gateways().values();
+    let used = gateways.flat_map(|gateway| gateway.services.values());
+    let used = used.map(|service| &service.source.resource);
+    let services = used.filter(|own| own.kind == BackendService::DESCRIPTOR.name);
+    let mut missing = BTreeSet::from_iter(services.map(ResourceRef::key));
+    for resource in resources {
+        missing.remove(&resource.key);
+    }
+    let warnings = missing.into_iter().map(|resource| Diagnostic {
+        xds_name: "Gateway API".to_owned(),
+        resource,
+        severity: Severity::Warning,
+        field: "metadata.name".to_owned(),
+        reason: "a route uses this Service, but the files do not have it, so it is assumed to exist. Check the name, or add its file".to_owned(),
+        category: Category::Configuration,
+    });
+    warnings.collect()
 }
 
 fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {

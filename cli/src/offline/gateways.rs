@@ -47,6 +47,7 @@ impl Gateways {
         index.apply(proxies.map(|proxy| (proxy.key.clone(), Some(Arc::new(proxy)))));
 
         let mut warnings = gateway_api::problems(&index);
+        warnings.extend(gateway_api::assumed_services(&index, &resources));
         let mut by_name = BTreeMap::new();
         for (name, view) in matching(&index) {
             let rendered = render_builtin_gateway(&view);

@@ -77,3 +77,20 @@ async fn wrong_expectation_fails_and_rule_without_test_is_listed() {
     let invalid = run("test -f shop.yaml tests.yaml").await;
     invalid.expect(1, &["tests.yaml, line 9: tests[2].expect.state: unknown"]);
 }
+
+#[tokio::test]
+async fn misspelled_service_causes_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let shop = include_str!("../../../../deploy/examples/route-tests/shop.yaml");
+    let test = "- {request: {url: 'http://shop.example.com/'}, expect: {route: shop}}";
+    fs::write(dir.path().join("tests.yaml"), test).unwrap();
+    for name in ["web", "wbe"] {
+        let shop = shop.replace("name: web, port", &format!("name: {name}, port"));
+        fs::write(dir.path().join("shop.yaml"), shop).unwrap();
+        let line = "test -f shop.yaml tests.yaml";
+        let output = torii(dir.path(), &dir.path().join("none"), line).await;
+        output.expect(0, &["1 passed"]);
+        let warnings = output.stderr.matches("assumed to exist").count();
+        assert_eq!(warnings, usize::from(name == "wbe"), "{}", output.stderr);
+    }
+}
