@@ -3,6 +3,8 @@
 mod report;
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -68,7 +70,7 @@ pub(crate) struct ShowPlan {
     #[arg(long)]
     no_replay: bool,
 
-    /// Write a test for `torii test` to this file for each rule that has samples
+    /// Write a test for `torii test` to this new file for each rule that has samples
     #[arg(long, value_name = "FILE")]
     save_tests: Option<PathBuf>,
 
@@ -170,7 +172,14 @@ fn save_tests(path: &Path, samples: Vec<SampledRoute>) -> Result<usize, Failure>
         Some((key, RouteTest::from_sample(own)?))
     });
     let tests = Vec::from_iter(BTreeMap::from_iter(by_rule).into_values());
-    std::fs::write(path, serialize_document(&tests, OutputFormat::Yaml)?)
-        .map_err(|error| Failure::Other(format!("failed to write {}: {error}", path.display())))?;
+    let text = serialize_document(&tests, OutputFormat::Yaml)?;
+    let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| {
+        let fix = "--save-tests needs a new file in an existing directory";
+        Failure::Other(format!(
+            "failed to write {}: {error}; {fix}",
+            path.display()
+        ))
+    })?;
     Ok(tests.len())
 }

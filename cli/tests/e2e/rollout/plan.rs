@@ -242,6 +242,9 @@ async fn saved_tests_pass(fixture: &Fixture) {
         .run(&format!("{PLAN} --save-tests tests.yaml"), &all)
         .await;
     saved.expect(0, &["wrote 3 tests"]);
+    let own_input = format!("{PLAN} --save-tests change.yaml");
+    let refused = fixture.run(&own_input, &all).await;
+    refused.expect(1, &["needs a new file"]);
     let tests = fs::read_to_string(fixture.dir.path().join("tests.yaml")).unwrap();
     assert!(!tests.contains(TOKEN), "{tests}");
     fs::write(fixture.dir.path().join("gateway.yaml"), gateway()).unwrap();
