@@ -83,7 +83,8 @@ def test_case_16_other_writes_reach_both_versions_and_plain_write_wins(deploymen
             answer = json.loads(deployment.torii(*command, proxy_name(address), "-o=json", zone="east"))
             assert answer.get("rollout") == (rollout.name if address == canary else None), command
 
-    deployment.apply(site.app("slow"), flags=["--owner=test"])
+    written = deployment.run("apply", "-f", "-", "--owner=test", documents=[site.app("slow")])
+    assert written.returncode == 0 and f"rollout {rollout.name} stages it" in written.stderr, written
     rollout.wait_for("Superseded")
     traffic.wait_for("slow")
     assert traffic.results() == {"blue", "green", "slow"}

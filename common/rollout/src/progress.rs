@@ -345,7 +345,7 @@ impl Rollout {
             }
             Promote if phase.is_finished() && phase != Phase::Completed => {
                 return Err(CommandRefused(format!(
-                    "rollout {name} is {phase}, and no proxy serves its change. Run `torii rollout retry {name}`, or apply the change without --rollout"
+                    "rollout {name} is {phase}, and no proxy serves its change. Run `torii rollout retry {name}` to start it again"
                 )));
             }
             _ if phase.is_finished() => {}

@@ -27,6 +27,7 @@ use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
 use crate::resources::{edge_policies, gateway_warnings};
+use crate::rollouts::requirements::supersede_warnings;
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
 use crate::tokens::key_usage;
@@ -77,6 +78,8 @@ pub(crate) async fn execute(
     let skips_references = parse_flag(request, "skipReferences")?;
     let before = request.api.store.view();
     batch.add_intent_warnings(request).await?;
+    let keys = batch.intents.iter().map(WriteIntent::key);
+    batch.warnings.extend(supersede_warnings(&before, keys));
     let result = if is_dry_run || !batch.violations.is_empty() {
         let owner = batch.owner.as_ref();
         let results = write::dry_run(&request.api, &request.principal, &batch.intents, owner).await;

@@ -175,7 +175,7 @@ pub(crate) fn check_plain_write(
             && api.permissions(principal.identity()).is_admin();
         if result.outcome != Outcome::Unchanged && !is_forwarded {
             let refusal = format!(
-                "the RolloutStrategy {name} requires a rollout to change {}; nothing was stored. Run `torii apply --rollout={name}`",
+                "the RolloutStrategy {name} requires a rollout to change {}; nothing was stored. Run `torii apply --rollout={name}` with the new files (and --prune to delete)",
                 change.key
             );
             return Err(emergency_required(name, &refusal));
@@ -205,12 +205,34 @@ pub(super) fn supersede<'a>(
     kept: &str,
     now: Timestamp,
 ) -> Vec<Change> {
-    let keys = LazyCell::new(|| BTreeSet::from_iter(keys));
-    let others = Rollout::unfinished(view).filter(|own| own.status.name != kept);
-    let ended = others.filter_map(|mut rollout| {
-        let key = rollout.keys().find(|key| keys.contains(key))?.clone();
+    let others = staging_rollouts(view, keys).filter(|(own, _)| own.status.name != kept);
+    let ended = others.map(|(mut rollout, key)| {
         rollout.supersede(&key, now);
-        Some(rollout.to_change(view))
+        rollout.to_change(view)
     });
     ended.collect()
+}
+
+/// Returns a warning for each rollout that a plain write of `keys` ends.
+pub(crate) fn supersede_warnings<'a>(
+    view: &View,
+    keys: impl Iterator<Item = &'a ResourceKey>,
+) -> Vec<String> {
+    let warnings = staging_rollouts(view, keys).map(|(rollout, key)| {
+        let name = rollout.status.name;
+        format!("{key}: rollout {name} stages it, and a plain write ends that rollout")
+    });
+    warnings.collect()
+}
+
+/// Returns each unfinished rollout that has one of `keys`, with the first such key.
+fn staging_rollouts<'a>(
+    view: &View,
+    keys: impl Iterator<Item = &'a ResourceKey>,
+) -> impl Iterator<Item = (Rollout, ResourceKey)> {
+    let keys = LazyCell::new(|| BTreeSet::from_iter(keys));
+    Rollout::unfinished(view).filter_map(move |rollout| {
+        let key = rollout.keys().find(|key| keys.contains(key))?.clone();
+        Some((rollout, key))
+    })
 }
