@@ -82,6 +82,7 @@ def test_case_16_other_writes_reach_both_versions_and_plain_write_wins(deploymen
         for command in (["explain", f"http://{HOST}/app", "--proxy"], ["inspect", "proxy"]):
             answer = json.loads(deployment.torii(*command, proxy_name(address), "-o=json", zone="east"))
             assert answer.get("rollout") == (rollout.name if address == canary else None), command
+            assert (rollout.name in str(answer.get("notes"))) == (command[0] == "explain" and address != canary), answer
 
     written = deployment.run("apply", "-f", "-", "--owner=test", documents=[site.app("slow")])
     assert written.returncode == 0 and f"rollout {rollout.name} stages it" in written.stderr, written

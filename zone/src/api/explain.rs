@@ -18,7 +18,7 @@ use torii_explain::{
     GatewaySelectorError, Observations, OutboundContext, explain_observed, explain_outbound,
     matching_gateways, select_gateway,
 };
-use torii_index::ProxyId;
+use torii_index::{GatewayView, ProxyId};
 use torii_ir::Endpoint;
 use torii_pipeline::render_gateway;
 use torii_runtime::{blocking_pool, clock};
@@ -66,6 +66,7 @@ impl ProxyQueryHandler {
             .engine
             .query_version(Some(id.clone()), move |index| index.view(&id));
         let view = served.await.flatten().unwrap_or(view);
+        let canary_note = self.canary_note(&view).await.filter(|_| rollout.is_none());
         let traffic = self.engine.traffic_health.clone();
         let proxy = view.proxy.id.to_string();
         let missing_reports = traffic
@@ -99,10 +100,26 @@ impl ProxyQueryHandler {
             };
             let mut explanation = explain_observed(&view, &request, &observed);
             explanation.rollout = rollout;
+            explanation.notes.extend(canary_note);
             add_health(&mut explanation, &endpoint_health, &view.proxy.id);
             explanation
         })
         .await
+    }
+
+    /// Names a replica of the same gateway that serves the candidate of a rollout, if there is one.
+    async fn canary_note(&self, view: &GatewayView) -> Option<String> {
+        let (engine, own) = (self.engine.clone(), view.proxy.id.clone());
+        let found = self.engine.query(move |index| {
+            let gateway = index.served_gateway(&own);
+            index.proxies().find_map(|id| {
+                let rollout = engine.rollout_of(id)?;
+                (id.mesh == own.mesh && index.served_gateway(id) == gateway).then(|| {
+                    format!("proxy {id} serves the candidate of rollout {rollout}; pass --proxy {} to explain that version", id.name)
+                })
+            })
+        });
+        found.await.flatten()
     }
 
     /// Explains how a sidecar routes an outbound request. `query` is an [`OutboundQuery`] as JSON.
