@@ -86,7 +86,7 @@ impl ZonePlanner {
         batch: Option<Batch>,
         parameters: PlanParameters,
     ) -> Result<PlanEffects, Problem> {
-        let plan = move |planner: &Self, candidate| {
+        let plan = move |planner: &Self, candidate: &mut Candidate| {
             let comparison = planner.compare(candidate, batch.as_ref(), parameters.tests);
             planner.plan_effects(comparison, parameters)
         };
@@ -104,7 +104,7 @@ impl ZonePlanner {
         let Some(batch) = batch else {
             return Ok(CandidateEffect::default());
         };
-        let compare = move |planner: &Self, own| {
+        let compare = move |planner: &Self, own: &mut Candidate| {
             CandidateEffect::new(planner.compare(own, Some(&batch), false), &batch)
         };
         self.with_candidate(Revision::ZERO, compare).await
@@ -114,7 +114,7 @@ impl ZonePlanner {
     async fn with_candidate<T: Send + 'static>(
         &self,
         revision: Revision,
-        evaluate: impl FnOnce(&Self, Candidate) -> T + Send + 'static,
+        evaluate: impl FnOnce(&Self, &mut Candidate) -> T + Send + 'static,
     ) -> Result<T, Problem> {
         let permit = tokio::time::timeout(MAX_WAIT, self.permit.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
@@ -125,11 +125,13 @@ impl ZonePlanner {
             return Err(Problem::internal(TITLE));
         }
         let candidate = self.engine.candidate().await;
-        let candidate = candidate.ok_or_else(|| Problem::internal(TITLE))?;
+        let mut candidate = candidate.ok_or_else(|| Problem::internal(TITLE))?;
         let planner = self.clone();
         let evaluate = move || {
-            let _permit = permit;
-            evaluate(&planner, *candidate)
+            let result = evaluate(&planner, &mut candidate);
+            // Freeing the clone takes as long as making it, and the answer need not wait for that.
+            tokio::task::spawn_blocking(move || drop((candidate, permit)));
+            result
         };
         Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, evaluate).await?)
     }

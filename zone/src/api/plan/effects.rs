@@ -71,7 +71,7 @@ impl ZonePlanner {
     /// blocks.
     pub(super) fn compare(
         &self,
-        mut candidate: Candidate,
+        candidate: &mut Candidate,
         batch: Option<&Batch>,
         all_groups: bool,
     ) -> Comparison {
