@@ -1,8 +1,10 @@
 use torii_api::resources::system_change::{create, create_secret};
+use torii_api_types::rollout::RolloutZoneStatus;
 use torii_auth::TokenFamily;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
 use torii_resource::meta::label;
+use torii_rollout::{Record as _, ZoneVerdict};
 
 use super::*;
 use crate::testing::{TestZone, gateway, id};
@@ -87,7 +89,10 @@ async fn cluster_objects_are_restored_without_the_rest() {
         created: Stamp::default(),
         modified: Stamp::default(),
     };
-    zone.commit(vec![create(route.clone())], None).await;
+    // Without the verdict, the next leader would serve a candidate that has failed.
+    let verdict = ZoneVerdict(RolloutZoneStatus::default()).to_resource("r-1");
+    let written = vec![create(route.clone()), create(verdict.clone())];
+    zone.commit(written, None).await;
     let file = File::create(dir.path().join(FILE_NAME)).unwrap();
     write(&file, &zone.store.view(), Timestamp::UNIX_EPOCH).unwrap();
     zone.shutdown().await;
@@ -97,7 +102,8 @@ async fn cluster_objects_are_restored_without_the_rest() {
         .await
         .unwrap();
     let view = next.store.view();
-    assert!(view.iter().map(|resource| &resource.key).eq([&route.key]));
+    let keys = Vec::from_iter(view.iter().map(|resource| &resource.key));
+    assert_eq!(keys, [&route.key, &verdict.key]);
     assert!(!replica::has_synced(&view) && replica::inherited_since(&view).is_none());
     next.shutdown().await;
 }
