@@ -187,6 +187,11 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<(u64, RouteTest)>, Fai
             _ => None,
         };
         let line = error.location().map(|own| own.line()).or_else(line_of_test);
+        if matches!(error, serde_saphyr::Error::MultipleDocuments { .. }) {
+            let reason =
+                "the file has several documents; remove each `---`, and pass resources with -f";
+            return invalid(line, "expected a list of tests", reason);
+        }
         let reason = error.to_string();
         let reason = reason
             .rsplit_once(" at line ")
@@ -241,6 +246,8 @@ mod tests {
         }
         let error = parse("type: Mesh\n", "t.yaml").unwrap_err().to_string();
         assert!(error.contains("line 1: expected a list"), "{error}");
+        let error = parse(&[VALID; 2].join("---\n"), "t.yaml").unwrap_err();
+        assert!(error.to_string().contains("several documents"), "{error}");
     }
 
     #[test]
