@@ -357,6 +357,14 @@ mod tests {
     }
 
     #[test]
+    fn route_of_misspelled_group_is_skipped_with_hint() {
+        let route = "{apiVersion: gateway.k8s.io/v1, kind: HTTPRoute, metadata: {name: a}}";
+        let manifests = parse(&[("one.yaml", route), ("two.yaml", MESH)]).unwrap();
+        let warning = manifests.warnings().next().unwrap();
+        assert!(warning.ends_with("correct its apiVersion"), "{warning}");
+    }
+
+    #[test]
     fn services_become_backends_only_for_offline_gateways() {
         let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: a}, spec: {}}";
         let services = "

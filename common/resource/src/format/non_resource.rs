@@ -41,6 +41,9 @@ pub(crate) fn skip_reason(
                 "Secret" | "ConfigMap" => {
                     format!(". If a policy refers to it, give it the label {POLICY_DATA}: \"true\"")
                 }
+                kind if crate::gateway_api::is_kind(kind) => {
+                    ". If Torii should serve it, correct its apiVersion".to_owned()
+                }
                 _ => String::new(),
             };
             (!is_resource)
