@@ -1,7 +1,7 @@
 """The suites that are too long to run for every commit.
 
-`.ci/nightly` runs the full form of each. `.ci/run` runs the short forms of one of the GROUPS, and has one slot in which
-it runs those of one turn.
+`.ci/nightly` runs the full form of each. `.ci/run` has one slot, in which it runs the short forms of one of the GROUPS or
+of one turn. Both together would take a new host with two cores over 70 minutes.
 """
 
 import dataclasses
@@ -45,7 +45,7 @@ def rollouts(name, case):
     return Suite(f"rollout-{name}", command, f"rollout-{name}", ("root", "nftables"), short=f"{command} MINUTES=0")
 
 
-# Each of these runs for every fourth commit. The number of turns must be odd, or some would always meet the same group.
+# Each of these runs for every eighth commit. Turns get every other commit, so their number must be odd.
 GROUPS = [
     [
         Suite("kubernetes-main", "make test-kubernetes SCENARIOS=main", None, CLUSTER),
@@ -163,12 +163,13 @@ def commit_count():
 
 
 def group_of_commit():
-    """Returns the suites of the checked-out commit's group."""
-    return GROUPS[commit_count() % len(GROUPS)]
+    """Returns the suites of the checked-out commit's group, or none if the commit has a turn."""
+    pair, is_odd = divmod(commit_count(), 2)
+    return [] if is_odd else GROUPS[pair % len(GROUPS)]
 
 
 def turn_of_commit():
-    """Returns the turn of the checked-out commit. Consecutive commits have consecutive turns."""
+    """Returns the turn of the checked-out commit. It runs only if the commit has no group, or with `--all`."""
     return TURNS[commit_count() % len(TURNS)]
 
 
