@@ -107,6 +107,15 @@ impl MeshIndex {
             self.target_refs.routed_services = self.tables.backend_services(routes);
         }
         self.match_sidecars(&changed, affected);
+        if catalog_changed {
+            // A backend may now resolve to another service or to none, and then the changed service
+            // is no longer among the routed ones.
+            let sidecars = self.target_refs.by_sidecar.iter();
+            let routed = sidecars.filter(|(_, matched)| matched.iter().any(|one| one.is_route()));
+            affected
+                .sidecars
+                .extend(routed.map(|(name, _)| self.id(name)));
+        }
     }
 
     /// Replaces the edge policies of the mesh's MeshGateways.

@@ -127,6 +127,21 @@ fn hostnames_follow_mode_and_reachable_backends() {
 }
 
 #[test]
+fn sidecar_is_affected_when_backend_of_its_route_stops_resolving() {
+    let mut index = fixture();
+    let service = |port: u16| {
+        resource(&format!(
+            "{{type: MeshService, name: real, spec: {{ports: [{{port: {port}}}]}}}}"
+        ))
+    };
+    let route = "{type: MeshTCPRoute, name: r, spec: {targetRef: {kind: Mesh}, to: [{targetRef: {kind: MeshService, name: blue}, \
+                 rules: [{default: {backendRefs: [{kind: MeshService, name: real, port: 1}]}}]}]}}";
+    put(&mut index, service(1));
+    put(&mut index, resource(route));
+    assert!(put(&mut index, service(2)).contains(&"tagged".to_owned()));
+}
+
+#[test]
 fn cluster_ip_routes_to_generated_mesh_service() {
     let mut index = fixture();
     let target = |index: &Index, name: &str| {
