@@ -4,6 +4,7 @@
 mod problems;
 mod report;
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use torii_resource::ResourceKey;
+use torii_resource::cmp_text;
 use torii_resource::gateway_api::status::{
     ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, ParentStatus, find,
 };
@@ -52,7 +54,7 @@ pub mod reason {
 }
 
 /// Identifies a Gateway API object on one control plane.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiObjectId {
     /// For example `HTTPRoute`.
     pub kind: Arc<str>,
@@ -60,6 +62,21 @@ pub struct ApiObjectId {
     pub name: NamespacedName,
     /// Whether it was written at the global control plane.
     pub global: bool,
+}
+
+impl Ord for ApiObjectId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        cmp_text(&self.kind, &other.kind)
+            .then_with(|| (&self.name, self.global).cmp(&(&other.name, other.global)))
+    }
+}
+
+impl PartialOrd for ApiObjectId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl ApiObjectId {

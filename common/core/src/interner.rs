@@ -1,5 +1,6 @@
 //! Lets the many holders of equal values share one copy.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -44,9 +45,31 @@ impl<T: ?Sized + Ord> Interner<T> {
     }
 }
 
+/// Compares like [`Ord::cmp`], but reads no text that is shared or empty. An empty `String` points to no
+/// memory, and with AVX-512 glibc's `memcmp` takes twenty times as long for such a pointer.
+#[inline]
+pub fn cmp_text(left: &str, right: &str) -> Ordering {
+    if std::ptr::eq(left, right) || left.is_empty() || right.is_empty() {
+        left.len().cmp(&right.len())
+    } else {
+        left.cmp(right)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn text_is_ordered_as_by_ord() {
+        let (shared, copy) = ("abc", String::from("abc"));
+        let all = ["", &shared[..0], &shared[..2], shared, &copy, "b"];
+        for left in all {
+            for right in all {
+                assert_eq!(cmp_text(left, right), left.cmp(right), "{left} {right}");
+            }
+        }
+    }
 
     #[test]
     fn used_values_stay_shared_and_unused_ones_are_dropped() {

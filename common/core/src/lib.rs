@@ -25,7 +25,7 @@ pub mod tags;
 pub mod violation;
 
 pub use compact_map::{CompactMap, CompactMapIter};
-pub use interner::Interner;
+pub use interner::{Interner, cmp_text};
 pub use kind::Kind;
 pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
 pub use outcome::Outcome;

@@ -1,16 +1,19 @@
 //! The resource envelope: the key, labels and stamps that all kinds share.
 
+use std::cmp::Ordering;
 use std::fmt;
-use std::sync::Arc;
+use std::hash::{Hash, Hasher};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::compact_map::CompactMap;
 use crate::gateway_api::original_name;
+use crate::interner::{Interner, cmp_text};
 use crate::kind::Kind;
 
 /// Sequence number of a committed batch of changes. Starts at 1 and increases by one per applied
@@ -50,14 +53,17 @@ impl fmt::Display for Revision {
 
 /// Name of a kind, e.g. `MeshGateway`. This build may not support the kind; look it up in the
 /// registry.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct KindName(Arc<str>);
 
 impl KindName {
     /// Wraps a name without checking the registry.
     pub fn new(name: &str) -> Self {
-        Self(Arc::from(name))
+        // Every key has a kind, so one copy of each saves memory and makes comparisons cheap.
+        static NAMES: LazyLock<Mutex<Interner<str>>> = LazyLock::new(Mutex::default);
+        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        Self(names.intern(name))
     }
 
     /// Returns the name as a string.
@@ -71,6 +77,12 @@ impl KindName {
     }
 }
 
+impl<'de> Deserialize<'de> for KindName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::new(&String::deserialize(deserializer)?))
+    }
+}
+
 impl fmt::Display for KindName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
@@ -78,7 +90,7 @@ impl fmt::Display for KindName {
 }
 
 /// Identifies a resource. `mesh` is empty for global-scoped kinds. Ordered by kind, mesh and name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ResourceKey {
     /// Kind name.
     #[schema(value_type = String)]
@@ -102,6 +114,35 @@ impl ResourceKey {
     /// Creates a key for kind `K`.
     pub fn of<K: Kind>(mesh: &str, name: &str) -> Self {
         Self::new(K::DESCRIPTOR.name, mesh, name)
+    }
+}
+
+impl PartialEq for ResourceKey {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.cmp(other).is_eq()
+    }
+}
+
+impl Ord for ResourceKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        cmp_text(&self.kind.0, &other.kind.0)
+            .then_with(|| cmp_text(&self.mesh, &other.mesh))
+            .then_with(|| cmp_text(&self.name, &other.name))
+    }
+}
+
+impl PartialOrd for ResourceKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for ResourceKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.kind, &self.mesh, &self.name).hash(state);
     }
 }
 

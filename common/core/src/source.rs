@@ -1,15 +1,16 @@
 //! The link from a translated value back to what the user wrote.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use crate::{Kind, ResourceKey};
+use crate::{Kind, ResourceKey, cmp_text};
 
 /// Identifies a resource. Unlike [`ResourceKey`], it is cloned without allocating.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceRef {
     /// Name of the kind, such as `MeshGatewayRoute`.
     pub kind: &'static str,
@@ -17,6 +18,22 @@ pub struct ResourceRef {
     pub mesh: Arc<str>,
     /// Name within the kind and mesh.
     pub name: Arc<str>,
+}
+
+impl Ord for ResourceRef {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        cmp_text(self.kind, other.kind)
+            .then_with(|| cmp_text(&self.mesh, &other.mesh))
+            .then_with(|| cmp_text(&self.name, &other.name))
+    }
+}
+
+impl PartialOrd for ResourceRef {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl ResourceRef {

@@ -1,10 +1,12 @@
 //! The identity and metadata of a stored Gateway API object.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::cmp_text;
 use crate::labels::ORIGIN_GLOBAL;
 use crate::meta::{Resource, ResourceKey, label as common};
 
@@ -27,12 +29,26 @@ pub mod label {
 }
 
 /// The namespace and name of a Kubernetes object. Displayed as `NAMESPACE/NAME`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamespacedName {
     /// Empty for a cluster-scoped object.
     pub namespace: Arc<str>,
     /// The name within the namespace.
     pub name: Arc<str>,
+}
+
+impl Ord for NamespacedName {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        cmp_text(&self.namespace, &other.namespace).then_with(|| cmp_text(&self.name, &other.name))
+    }
+}
+
+impl PartialOrd for NamespacedName {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl NamespacedName {
