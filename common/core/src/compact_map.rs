@@ -75,8 +75,12 @@ pub struct CompactMapIter<'a>(&'a str);
 
 impl<'a> CompactMapIter<'a> {
     fn next_string(&mut self) -> Option<&'a str> {
-        let (length, rest) = self.0.split_once(':')?;
-        let (text, rest) = rest.split_at_checked(length.parse().ok()?)?;
+        // Every label lookup runs this, and `split_once` with `parse` takes several times as long.
+        let digits = self.0.bytes().take_while(u8::is_ascii_digit);
+        let (count, length) = digits.fold((0, 0), |(count, length), digit| {
+            (count + 1, length * 10 + usize::from(digit - b'0'))
+        });
+        let (text, rest) = self.0.get(count + 1..)?.split_at_checked(length)?;
         self.0 = rest;
         Some(text)
     }
