@@ -220,6 +220,8 @@ impl<'a> Evaluation<'a> {
         self.findings
             .sort_by_key(|finding| Reverse((finding.state, finding.reason)));
         self.findings.truncate(MAX_PROBLEMS);
+        // The problems take over this allocation, and the tracker keeps it for each resource.
+        self.findings.shrink_to_fit();
         ResourceStatus {
             resource: (*self.scope.key).clone(),
             revision: self.scope.revision,
