@@ -5,7 +5,7 @@
 //! (kds §10.1 "stuck sync"). The caller closes streams with [`CloseReason::status`], never with OK
 //! (kds §6.2).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::error::Error as _;
 use std::pin::Pin;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use torii_resource::KindName;
 
 use crate::fencing::PendingApproval;
 use crate::kuma::{self, KdsPeer, NodeInfo};
@@ -129,8 +130,15 @@ pub fn encode_requests(
     queue: mpsc::Receiver<receiver::ReceiverRequest>,
     node: NodeInfo,
 ) -> impl Stream<Item = DeltaDiscoveryRequest> {
+    ReceiverStream::new(queue).map(request_encoder(node))
+}
+
+/// Returns a function that converts the requests of one stream to messages, in order.
+pub fn request_encoder(
+    node: NodeInfo,
+) -> impl FnMut(receiver::ReceiverRequest) -> DeltaDiscoveryRequest {
     let mut is_first = true;
-    ReceiverStream::new(queue).map(move |request| {
+    move |request| {
         // A Torii peer reads the metadata of the first request, and the copies would be most of
         // what a resuming stream sends.
         let repeats_node = !std::mem::take(&mut is_first) && request.offer.is_some();
@@ -139,7 +147,7 @@ pub fn encode_requests(
             node.metadata = None;
         }
         request
-    })
+    }
 }
 
 /// Builds a server stream that ends with the status sent on `close_status`, or with `UNAVAILABLE`
@@ -198,6 +206,7 @@ where
         for action in actions {
             match action {
                 sender::SenderAction::Send(response) => {
+                    timers.record_sent(&response);
                     if let Err(error) = queue.try_send(response) {
                         return queue_error(&error);
                     }
@@ -317,50 +326,51 @@ fn queue_error<T>(error: &mpsc::error::TrySendError<T>) -> CloseReason {
 /// Tracks how long the sender has been waiting for each ACK and for the Mesh sync.
 #[derive(Debug, Default)]
 struct Timers {
-    unacknowledged: BTreeMap<String, (String, Instant)>,
+    /// The type, nonce and time of the oldest unacknowledged response, and of later ones.
+    sent: VecDeque<(KindName, String, Instant)>,
     waiting_for_mesh_since: Option<Instant>,
 }
 
 impl Timers {
+    fn record_sent(&mut self, response: &sender::SenderResponse) {
+        let (type_name, nonce) = (response.type_name.clone(), response.nonce.clone());
+        self.sent.push_back((type_name, nonce, Instant::now()));
+    }
+
     fn update(&mut self, sender: &Sender) {
-        let now = Instant::now();
-        let mut previous = std::mem::take(&mut self.unacknowledged);
-        for (type_name, nonce) in sender.unacknowledged() {
-            let since = match previous.remove(type_name) {
-                Some((previous_nonce, since)) if previous_nonce == nonce => since,
-                _ => now,
-            };
-            self.unacknowledged
-                .insert(type_name.to_owned(), (nonce.to_owned(), since));
+        let is_awaited = |sent: &str| sender.unacknowledged().any(|(_, nonce)| nonce == sent);
+        while let Some((_, oldest, _)) = self.sent.front()
+            && !is_awaited(oldest)
+        {
+            self.sent.pop_front();
         }
+        // A peer that withholds one ACK must not make the queue grow with its other requests.
+        if self.sent.len() > 2 * sender::MAX_TYPES {
+            self.sent.retain(|(_, nonce, _)| is_awaited(nonce));
+        }
+        let now = Instant::now();
         self.waiting_for_mesh_since = sender
             .is_waiting_for_mesh()
             .then(|| self.waiting_for_mesh_since.unwrap_or(now));
     }
 
     fn deadline(&self) -> Instant {
-        let acks = self
-            .unacknowledged
-            .values()
-            .map(|(_, since)| *since + ACK_TIMEOUT);
+        let ack = self.sent.front().map(|(_, _, since)| *since + ACK_TIMEOUT);
         let mesh = self
             .waiting_for_mesh_since
             .iter()
             .map(|since| *since + MESH_SYNC_TIMEOUT);
         // If no timer is pending, use a distant deadline. Nothing happens when it passes.
-        acks.chain(mesh)
+        mesh.chain(ack)
             .min()
             .unwrap_or_else(|| Instant::now() + ACK_TIMEOUT * 60)
     }
 
     fn check_ack_timeout(&self) -> Option<CloseReason> {
-        let now = Instant::now();
-        self.unacknowledged
-            .iter()
-            .find(|(_, (_, since))| *since + ACK_TIMEOUT <= now)
-            .map(|(type_name, (nonce, _))| CloseReason::AckTimeout {
-                type_name: type_name.clone(),
-                nonce: nonce.clone(),
-            })
+        let (type_name, nonce, since) = self.sent.front()?;
+        (since.elapsed() >= ACK_TIMEOUT).then(|| CloseReason::AckTimeout {
+            type_name: type_name.to_string(),
+            nonce: nonce.clone(),
+        })
     }
 }

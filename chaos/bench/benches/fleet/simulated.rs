@@ -23,6 +23,7 @@ use tonic::{Code, Status};
 use tower::ServiceExt as _;
 
 use torii_kds::digest::{Comparison, DigestSeed, Fingerprints, Offer};
+use torii_kds::driver::request_encoder;
 use torii_kds::frames::grpc_message;
 use torii_kds::kuma::{self, NodeInfo, ZoneInstanceId};
 use torii_kds::receiver::{ReceivedItem, ReceiverRequest};
@@ -238,7 +239,8 @@ async fn download(
         needs_restore: false,
         digest_seed: Some(SEED),
     };
-    let request = |type_name, nonce: String, offer| {
+    let mut encode = request_encoder(node);
+    let mut request = |type_name, nonce: String, offer| {
         let request = ReceiverRequest {
             type_name,
             subscribe: Vec::from_iter(nonce.is_empty().then(|| "*".to_owned())),
@@ -247,10 +249,11 @@ async fn download(
             error: None,
             offer,
         };
-        grpc_message(&kuma::encode_request(request, &node))
+        grpc_message(&encode(request))
     };
+    let empty = Fingerprints::new();
     let stored = |name: &KindName| match storage {
-        Storage::Resume(stored) => stored.get(name),
+        Storage::Resume(stored) => Some(stored.get(name).unwrap_or(&empty)),
         _ => None,
     };
     let subscriptions = kuma::zone_types().into_iter().map(|name| {

@@ -1,6 +1,7 @@
 //! Tests with two connected drivers, and with unresponsive peers. Timeouts use tokio's paused
 //! clock.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 

@@ -328,7 +328,9 @@ impl Sender {
         let Some(newest) = self.newest_checkpoint.clone() else {
             return;
         };
-        let sort_keys: Vec<SortKey> = self.type_states.keys().cloned().collect();
+        let due = self.type_states.iter();
+        let due = due.filter(|(_, state)| state.may_respond());
+        let sort_keys: Vec<SortKey> = due.map(|(key, _)| key.clone()).collect();
         for key in &sort_keys {
             if key.0 == MESH_RANK {
                 self.send(key, Removals::Later, &newest, actions);

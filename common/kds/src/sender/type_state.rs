@@ -104,6 +104,14 @@ impl TypeState {
         !self.has_ack_or_nack() && (is_due || self.pending.is_some())
     }
 
+    /// Returns `false` if [`Self::next_with_digests`] would neither respond nor change anything.
+    pub(super) fn may_respond(&self) -> bool {
+        let has_changes = !self.dirty.is_empty() || self.oldest_unsent.is_some();
+        self.subscribed
+            && self.pending.is_none()
+            && (has_changes || self.response_due || self.resuming.is_some() || self.digest_due)
+    }
+
     pub(super) fn oldest_unsent(&self) -> Option<&Checkpoint> {
         self.oldest_unsent.as_ref()
     }

@@ -103,7 +103,8 @@ impl TypeState {
     }
 
     fn compare(&mut self, seed: DigestSeed, offered: &[u64], newest: &Checkpoint) -> ResponseDraft {
-        let digests = digest::bucket_digests(self.fingerprints(seed), offered.len());
+        let fingerprints = Vec::from_iter(self.fingerprints(seed));
+        let digests = digest::bucket_digests(fingerprints.iter().copied(), offered.len());
         let differs = |bucket: usize| digests[bucket] != offered[bucket];
         let differing = (0..offered.len()).filter(|bucket| differs(*bucket));
         let differing = Vec::from_iter(differing.map(|bucket| bucket as u64));
@@ -112,14 +113,10 @@ impl TypeState {
             self.response_due = false;
             Comparison::Stale(Vec::new())
         } else {
-            let entries = self.entries.iter().filter(|entry| {
-                differs(digest::bucket(
-                    seed.fingerprint(&entry.version),
-                    offered.len(),
-                ))
-            });
+            let entries = self.entries.iter().zip(fingerprints);
+            let entries = entries.filter(|(_, own)| differs(digest::bucket(*own, offered.len())));
             self.resuming = Some(Box::new(Resuming::Asked {
-                entries: entries.cloned().collect(),
+                entries: entries.map(|(entry, _)| Arc::clone(entry)).collect(),
                 checkpoint: newest.clone(),
                 answer: None,
             }));
