@@ -60,7 +60,8 @@ impl XdsProtocol for Delta {
             .map(|resource| Sizes::new(response.type_url, resource))
             .collect();
         let resources = sizes.iter().map(|size| field_len(RESOURCES, size.resource));
-        let mut writer = FrameWriter::new(head.len() + resources.sum::<usize>());
+        let bodies = response.upserts.iter().map(|resource| &resource.body);
+        let mut writer = FrameWriter::new(head.len() + resources.sum::<usize>(), bodies);
         writer.raw(&head);
         for (resource, size) in response.upserts.iter().zip(&sizes) {
             writer.begin(RESOURCES, size.resource);

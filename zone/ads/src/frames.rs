@@ -30,7 +30,7 @@ pub(crate) struct FramedMessage {
 impl FramedMessage {
     /// Encodes and frames `message`.
     pub(crate) fn encode(message: &impl Message) -> Self {
-        let mut writer = FrameWriter::new(message.encoded_len());
+        let mut writer = FrameWriter::new(message.encoded_len(), []);
         writer.raw(&message.encode_to_vec());
         writer.finish()
     }
@@ -51,9 +51,12 @@ pub(crate) struct FrameWriter {
 }
 
 impl FrameWriter {
-    /// Starts a frame for a message of `length` bytes.
-    pub(crate) fn new(length: usize) -> Self {
-        let mut buffer = BytesMut::with_capacity(FRAME_HEADER_BYTES + length.min(MIN_SHARED_BYTES));
+    /// Starts a frame for a message of `length` bytes. `values` are those that [`Self::bytes`] will
+    /// get.
+    pub(crate) fn new<'a>(length: usize, values: impl IntoIterator<Item = &'a Bytes>) -> Self {
+        let sizes = values.into_iter().map(Bytes::len);
+        let shared: usize = sizes.filter(|size| *size >= MIN_SHARED_BYTES).sum();
+        let mut buffer = BytesMut::with_capacity(FRAME_HEADER_BYTES + length - shared);
         buffer.put_u8(0);
         // gRPC cannot frame longer messages, and Envoy's own limit is far lower.
         buffer.put_u32(u32::try_from(length).unwrap_or(u32::MAX));

@@ -89,6 +89,13 @@ impl TypeState {
             .collect()
     }
 
+    /// Returns `false` if the newest version of a resource is known to have been sent or rejected.
+    pub(super) fn may_be_unsent(&self, name: &Arc<str>) -> bool {
+        self.pending.as_ref().is_none_or(|pending| {
+            self.unsubscribed.contains(name) || pending.upserts.binary_search(name).is_ok()
+        })
+    }
+
     /// Returns whether the newest version of every resource was sent or rejected.
     pub(super) fn is_all_sent(&self) -> bool {
         let pending = self.pending.as_ref();

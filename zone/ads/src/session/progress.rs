@@ -200,7 +200,9 @@ impl Session {
     /// Returns whether the newest version of each resource was sent or rejected. Ignores names that
     /// do not exist.
     fn were_sent(&self, type_url: TypeUrl, names: &[Arc<str>], snapshot: &XdsSnapshot) -> bool {
-        let mut resources = names.iter().filter_map(|name| snapshot.get(type_url, name));
+        let state = &self.types[type_url as usize];
+        let names = names.iter().filter(|name| state.may_be_unsent(name));
+        let mut resources = names.filter_map(|name| snapshot.get(type_url, name));
         resources.all(|resource| self.was_sent(type_url, resource))
     }
 
