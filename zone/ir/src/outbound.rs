@@ -57,6 +57,10 @@ pub struct HttpOutbound {
     /// prefix of a MeshHTTPRoute is two routes with the same ID. Backends are in document order and
     /// have the source of their route.
     pub routes: Vec<Route>,
+    /// A name that only outbounds with the same routes have, and that does not change with them. Set for
+    /// the pods of a service, so that Envoy gets their routes once.
+    #[serde(skip)]
+    pub shared_routes: Option<Arc<str>>,
     /// Like [`VirtualHost::common_retry`](crate::VirtualHost::common_retry).
     #[serde(skip)]
     pub common_retry: Option<Retry>,

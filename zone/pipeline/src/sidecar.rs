@@ -114,7 +114,7 @@ impl OwnResources {
     ) -> Rendered {
         let mut resources = outbounds.snapshot.clone();
         resources.copy_type_from(TypeUrl::Route, routes);
-        remove_own_addresses(view, &mut resources);
+        remove_own_addresses(view, outbounds, &mut resources);
         for (type_url, resource) in self.snapshot.iter() {
             resources.insert(type_url, resource.clone());
         }
@@ -134,7 +134,11 @@ fn dns_mode<'a>(view: &SidecarView, features: &'a DataplaneFeatures) -> Option<&
 
 /// Removes the outbound listeners at the proxy's own IPs. Envoy hands a redirected connection to the
 /// listener for its destination in either direction, so they would receive inbound connections.
-fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
+fn remove_own_addresses(
+    view: &SidecarView,
+    outbounds: &RenderedOutbounds,
+    snapshot: &mut XdsSnapshot,
+) {
     let Some(client) = &view.outbound else {
         return;
     };
@@ -142,13 +146,19 @@ fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
         let ports = SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX);
         client.addresses.range(ports)
     });
+    let mut removed_users = Vec::new();
     for outbound in own.filter_map(|(address, _)| AddressOutbound::find(view, *address)) {
         let name = outbound.served().listener_name();
         let Some(listener) = snapshot.remove(TypeUrl::Listener, &name) else {
             continue;
         };
         for name in &listener.routes {
-            snapshot.remove(TypeUrl::Route, name);
+            removed_users.push(name.clone());
+            let removed = removed_users.iter().filter(|own| *own == name).count();
+            let users = outbounds.route_users.get(name);
+            if users.is_none_or(|users| *users == removed) {
+                snapshot.remove(TypeUrl::Route, name);
+            }
         }
         for name in &listener.extensions {
             snapshot.remove(TypeUrl::ExtensionConfig, name);

@@ -184,6 +184,8 @@ pub struct XdsResource {
     pub scoped: bool,
     /// The shorter listener that a scoped one was converted from, which routes the same way.
     pub unscoped: Option<Arc<Self>>,
+    /// The RDS name for the inline routes of a listener, if other listeners have the same routes.
+    pub shared_routes: Option<Arc<str>>,
 }
 
 impl XdsResource {
@@ -206,6 +208,7 @@ impl XdsResource {
             secrets: Vec::new(),
             scoped: false,
             unscoped: None,
+            shared_routes: None,
         }
     }
 

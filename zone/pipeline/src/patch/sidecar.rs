@@ -42,7 +42,11 @@ pub(crate) fn patch_outbound(
     resources.retain_mut(|(type_url, resource)| {
         let patched = snapshot.get(*type_url, &resource.name);
         if let Some(patched) = patched {
+            // A patch can tell apart the listeners that had the same routes.
+            let is_same = patched.version == resource.version;
+            let shared_routes = resource.shared_routes.take().filter(|_| is_same);
             resource.clone_from(patched);
+            resource.shared_routes = shared_routes;
         }
         patched.is_some() || *type_url == TypeUrl::Endpoint
     });

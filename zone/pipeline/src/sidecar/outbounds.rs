@@ -20,6 +20,8 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 pub(super) struct RenderedOutbounds {
     pub(super) snapshot: XdsSnapshot,
     pub(super) cache: OutboundCache,
+    /// The number of listeners that use each [shared](XdsResource::shared_routes) route configuration.
+    pub(super) route_users: BTreeMap<Arc<str>, usize>,
     /// Errors and notes of the Dataplane's outbounds that get no listener.
     invalid: (Vec<Diagnostic>, Vec<Diagnostic>),
 }
@@ -36,7 +38,13 @@ impl RenderedOutbounds {
             cache.insert(key, rendered, &mut snapshot);
         }
         cache.finish();
+        let mut route_users = BTreeMap::new();
+        let listeners = snapshot.of_type(TypeUrl::Listener);
+        for name in listeners.filter_map(|listener| listener.shared_routes.clone()) {
+            *route_users.entry(name).or_default() += 1;
+        }
         Self {
+            route_users,
             snapshot,
             cache,
             invalid: report.finish(),
@@ -159,6 +167,7 @@ impl IncrementalOutbounds {
         let RenderedOutbounds {
             snapshot,
             cache: outbounds,
+            route_users,
             ..
         } = &mut self.rendered;
         outbounds.set_diagnostics(key, after.report);
@@ -167,7 +176,7 @@ impl IncrementalOutbounds {
                 continue;
             }
             if type_url == TypeUrl::Listener {
-                replace_listener(snapshot, interner, Some(before), Some(after));
+                replace_listener(snapshot, route_users, interner, Some(before), Some(after));
             } else {
                 snapshot.insert(type_url, interner.intern(type_url, Arc::new(after)));
             }
@@ -210,11 +219,12 @@ impl IncrementalOutbounds {
             let RenderedOutbounds {
                 snapshot,
                 cache: outbounds,
+                route_users,
                 ..
             } = &mut self.rendered;
             if outbounds.owner(type_url, &name).is_none() {
                 if type_url == TypeUrl::Listener {
-                    replace_listener(snapshot, &self.interner, Some(resource), None);
+                    replace_listener(snapshot, route_users, &self.interner, Some(resource), None);
                 } else {
                     snapshot.remove(type_url, &name);
                 }
@@ -275,11 +285,12 @@ impl IncrementalOutbounds {
             let RenderedOutbounds {
                 snapshot,
                 cache: outbounds,
+                route_users,
                 ..
             } = &mut self.rendered;
             if snapshot.get(type_url, &name).is_none() {
                 if type_url == TypeUrl::Listener {
-                    replace_listener(snapshot, &self.interner, None, Some(resource));
+                    replace_listener(snapshot, route_users, &self.interner, None, Some(resource));
                 } else {
                     snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(resource)));
                 }
@@ -374,10 +385,19 @@ fn owners_by_resource(
 /// resources are kept.
 fn replace_listener(
     snapshot: &mut XdsSnapshot,
+    route_users: &mut BTreeMap<Arc<str>, usize>,
     interner: &ResourceInterner,
     before: Option<XdsResource>,
     after: Option<XdsResource>,
 ) {
+    if let Some(name) = after.as_ref().and_then(|own| own.shared_routes.clone()) {
+        *route_users.entry(name).or_default() += 1;
+    }
+    if let Some(name) = before.as_ref().and_then(|own| own.shared_routes.as_ref())
+        && let Some(count) = route_users.remove(name).filter(|count| *count > 1)
+    {
+        route_users.insert(name.clone(), count - 1);
+    }
     let to_ecds = |listener: Option<XdsResource>| {
         let Some(listener) = listener else {
             return Vec::new();
@@ -388,13 +408,15 @@ fn replace_listener(
     let (before, after) = (to_ecds(before), to_ecds(after));
     for (type_url, resource) in &before {
         let mut others = after.iter();
-        if !others.any(|(other, after)| (other, &after.name) == (type_url, &resource.name)) {
+        if !route_users.contains_key(resource.name.as_str())
+            && !others.any(|(other, after)| (other, &after.name) == (type_url, &resource.name))
+        {
             snapshot.remove(*type_url, &resource.name);
         }
     }
     for entry in after {
         if !before.contains(&entry) {
-            snapshot.insert(entry.0, interner.intern(entry.0, entry.1));
+            snapshot.upsert(entry.0, interner.intern(entry.0, entry.1));
         }
     }
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use torii_index::{HostAddresses, Index, ProxyId};
 use torii_pipeline::{SidecarRenderer, XdsInterner, render_sidecar};
+use torii_render::ecds::split_listener;
 use torii_render::{DataplaneFeatures, DnsMode, Rendered, TypeUrl, split_sidecar_listeners};
 
 use crate::support::{self, changes, parse_resources, resources_as_json};
@@ -100,6 +101,40 @@ fn every_address_of_service_leads_to_its_cluster() {
         assert_eq!(targets(&rendered, address), [format!("EDS {SHOP}")]);
     }
     assert!(targets(&rendered, "10.96.0.2:8080").is_empty());
+}
+
+#[test]
+fn pods_share_a_route_configuration_unless_their_routes_can_differ() {
+    let patch = "type: MeshProxyPatch\nname: p\nspec: {targetRef: {kind: Mesh}, default: {appendModifications: \
+        [{listener: {operation: Patch, match: {name: 'outbound:10.1.0.5:8080'}, value: 'perConnectionBufferLimitBytes: 1'}}]}}";
+    let rendered = render(&[
+        pod("shop", 2, true),
+        pod("shop", 3, false),
+        pod("shop", 4, true).replace("protocol: http", "protocol: http2"),
+        pod("shop", 5, true),
+        pod("cart", 6, true),
+        patch.to_owned(),
+    ]);
+    let split = split_sidecar_listeners(&rendered.resources);
+    let routes = [2, 3, 4, 5, 6].map(|number| {
+        let name = format!("outbound:10.1.0.{number}:8080");
+        let inline = rendered.resources.get(TypeUrl::Listener, &name).unwrap();
+        let alone = split_listener(inline).unwrap();
+        for (type_url, resource) in &alone {
+            assert_eq!(split.get(*type_url, &resource.name), Some(resource));
+        }
+        alone[0].1.routes.concat()
+    });
+    assert_eq!(
+        routes,
+        [
+            "outbound:pods:routed:http:shop_sales_svc_80",
+            "outbound:pods:routed:http:shop_sales_svc_80",
+            "outbound:pods:routed:http2:shop_sales_svc_80",
+            "outbound:10.1.0.5:8080:*",
+            "outbound:pods:routed:http:cart_sales_svc_80",
+        ]
+    );
 }
 
 #[test]

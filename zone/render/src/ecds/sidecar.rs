@@ -47,7 +47,8 @@ pub fn split_sidecar_listeners(snapshot: &XdsSnapshot) -> XdsSnapshot {
 }
 
 /// Splits a listener into the converted listener and its RDS and ECDS resources, whose names start
-/// with the listener's name. Returns `None` if there is nothing to extract.
+/// with the listener's name unless they are [shared](XdsResource::shared_routes). Returns `None` if
+/// there is nothing to extract.
 pub fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
     let (mut tcp_proxies, mut route_configs) = (Vec::new(), Vec::new());
     let mut for_draining = Vec::new();
@@ -64,6 +65,7 @@ pub fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsRes
             let authorized = format!("{name}:authorized");
             let has_filter = has_rbac_filter(&config);
             let name = if has_filter { &authorized } else { name };
+            let name = original.shared_routes.as_deref().unwrap_or(name);
             let (config, route_config) = extract_routes(name, config)?;
             if !has_filter && configures_rbac(&route_config) {
                 insert_unique(

@@ -46,8 +46,10 @@ pub fn render(
 
 fn listener(outbound: &ir::Outbound, port_reuse: PortReuse) -> XdsResource {
     let mut clusters = Vec::from_iter(access_log::clusters(&outbound.logs));
+    let mut shared_routes = None;
     let filter = match &outbound.traffic {
         OutboundTraffic::Http(http) => {
+            shared_routes.clone_from(&http.shared_routes);
             clusters.extend(http.routes.iter().flat_map(route_table::clusters).cloned());
             clusters.extend(http.tracing.iter().map(|tracing| tracing.cluster.clone()));
             network_filter(HTTP_FILTER, &manager(outbound, http))
@@ -72,7 +74,10 @@ fn listener(outbound: &ir::Outbound, port_reuse: PortReuse) -> XdsResource {
         }],
         ..Listener::default()
     };
-    super::encode_listener(listener, &outbound.tags).with_clusters(clusters)
+    XdsResource {
+        shared_routes,
+        ..super::encode_listener(listener, &outbound.tags).with_clusters(clusters)
+    }
 }
 
 fn tcp_proxy(outbound: &ir::Outbound, tcp: &ir::TcpRoute) -> TcpProxy {

@@ -53,6 +53,8 @@ impl SidecarTranslator<'_> {
             let own_service = services.min().map_or("", String::as_str);
             ir::OutboundTraffic::Http(Box::new(ir::HttpOutbound {
                 routes: routes(resolver, &target, &settings, default_source, external),
+                // The token bucket of a rate limit belongs to the route.
+                shared_routes: outbound.pod_routes_name().filter(|_| !external),
                 common_retry: settings.requests.retry.clone(),
                 normalizes_path: target.normalizes_path(),
                 grpc: protocol == Protocol::Grpc,

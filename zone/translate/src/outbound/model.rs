@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use torii_index::{PodPort, SidecarProxy};
 use torii_ir::{DiagnosticLocation, Diagnostics};
@@ -66,6 +67,17 @@ impl<'a> ServedOutbound<'a> {
             tags,
             pod: None,
         }
+    }
+
+    /// Returns the name of the routes of a pod's address. It contains all that they depend on.
+    pub(super) fn pod_routes_name(&self) -> Option<Arc<str>> {
+        let PodPort {
+            protocol,
+            has_service,
+        } = self.pod?;
+        let kind = if has_service { "routed" } else { "direct" };
+        let (protocol, service) = (protocol.as_str(), self.service);
+        Some(format!("outbound:pods:{kind}:{protocol}:{service}").into())
     }
 
     /// Returns the name of the Envoy listener.
