@@ -258,7 +258,14 @@ impl LocalDeployment {
     /// # Errors
     /// Fails if the zone has no gateway or the admin request fails.
     pub async fn envoy_admin(&self, zone: &str, path: &str) -> Result<String, LocalError> {
-        let name = self.gateway(zone)?.name();
+        self.proxy_admin(self.gateway(zone)?.name(), path).await
+    }
+
+    /// Like [`envoy_admin`](Self::envoy_admin), for any proxy of the mesh `default`.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub async fn proxy_admin(&self, name: &str, path: &str) -> Result<String, LocalError> {
         let sockets = SocketDir::path(&self.layout.data_dir(name), &format!("{name}-default"));
         let response = EnvoyAdmin::new(&sockets.join("admin.sock")).get(path).await;
         response.map_err(|error| {
