@@ -16,12 +16,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use http::Method;
+use serde_json::{Value, json};
 use tokio::runtime::{Handle, Runtime};
 use tokio::time::sleep;
 
 use torii_bench::results::{Results, millis};
 use torii_bench::zone::{BenchResult, ConnectedMesh, env_number, mesh_timeout};
+use torii_client::{ConnectVia, HttpRequest, HttpTransport};
 use torii_local::{LocalDeployment, LocalOptions, Server, wait_until};
 use torii_system_tests::route_api::{RouteApi, RouteSpec, external_service};
 use torii_testing::FaultProxy;
@@ -363,20 +365,24 @@ impl Site {
         Err(format!("{hostname}{path} is not served").into())
     }
 
-    /// Waits until the zone and its proxies have confirmed the latest revision.
+    /// Waits until the zone and its proxies have confirmed the latest revision. It reads the status as
+    /// plain JSON, because the problems of the older binary have another form.
     async fn wait_for_status(&self) -> Fallible<()> {
+        let (layout, client) = (self.local.layout(), self.local.client()?);
+        let url = format!("https://{}:5682", layout.node_address(0)).parse()?;
+        let ca = std::fs::read_to_string(layout.global_ca())?;
+        let node = HttpTransport::new(&url, &ca, &ConnectVia::Direct)?;
+        let request = HttpRequest::new(Method::GET, "/torii/status");
         let confirmed = || async {
-            let status = self
-                .local
-                .status()
-                .await
-                .map_err(|error| error.to_string())?;
-            let mut zones = status.zones.iter();
-            if !zones.any(|zone| zone.has_revision(status.epoch, status.revision)) {
-                return Err(format!("{:?}", status.zones));
-            }
-            let waited = self.local.wait_for_proxies().await;
-            waited.map_err(|error| error.to_string())
+            let response = node.send(&request, client.token()).await;
+            let body = response.map_err(|error| error.to_string())?.body;
+            let status: Value = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
+            let zone = &status["zones"][0];
+            let mut proxies = zone["proxies"].as_array().into_iter().flatten();
+            let is_confirmed = zone["connected"] == true
+                && zone["revision"].as_u64() >= status["revision"].as_u64()
+                && proxies.all(|proxy| proxy["state"] == "acknowledged");
+            is_confirmed.then_some(()).ok_or_else(|| zone.to_string())
         };
         Ok(wait_until("the zone is in sync", TIMEOUT, confirmed).await?)
     }
