@@ -1,5 +1,6 @@
 //! Lets the many holders of equal values share one copy.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,12 +31,12 @@ impl<T: ?Sized> Clone for Interner<T> {
 }
 
 impl<T: ?Sized + Ord> Interner<T> {
-    /// Returns the shared copy of a value.
-    pub fn intern(&mut self, value: impl Into<Arc<T>>) -> Arc<T> {
-        let value = value.into();
-        if let Some(shared) = self.values.get(&value) {
+    /// Returns the shared copy of a value. Allocates only if the value is new.
+    pub fn intern(&mut self, value: impl Borrow<T> + Into<Arc<T>>) -> Arc<T> {
+        if let Some(shared) = self.values.get(value.borrow()) {
             return Arc::clone(shared);
         }
+        let value = value.into();
         if self.values.len() > 2 * self.used {
             self.values.retain(|own| Arc::strong_count(own) > 1);
             self.used = self.values.len();
