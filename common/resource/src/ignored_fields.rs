@@ -7,6 +7,7 @@
 //! A warning that depends on other fields belongs in the kind's own `warnings`. A field whose
 //! omission would admit more clients must work or be rejected.
 
+use memchr::memmem;
 use serde_json::Value;
 
 use crate::format::path::Path;
@@ -296,6 +297,15 @@ pub fn find(kind: &str, document: &Value) -> Violations {
 }
 
 impl IgnoredField {
+    /// Returns false if the JSON text of a spec cannot have the field, because it lacks its name.
+    pub(crate) fn may_be_in(&self, spec: &[u8]) -> bool {
+        let Some((_, last)) = self.path.rsplit_once('.') else {
+            return true;
+        };
+        let has = |text: &str| memmem::find(spec, text.as_bytes()).is_some();
+        has(last.trim_end_matches("[]")) || has("\\u")
+    }
+
     /// Follows `rest`, the end of the field's path, from `value`, which is at `path`.
     fn find(&self, rest: &str, value: &Value, path: &mut Path, warnings: &mut Violations) {
         if value.is_null() {

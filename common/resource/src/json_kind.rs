@@ -4,6 +4,9 @@
 //! fields that Torii does not know. The kind's Rust type gives its schema.
 
 mod fields;
+mod shape;
+#[cfg(test)]
+mod tests;
 mod walk;
 
 use schemars::JsonSchema;
@@ -16,7 +19,8 @@ use crate::violation::Violations;
 
 pub(crate) use fields::DURATION_PATTERN;
 pub use fields::{GoDuration, IntOrString};
-pub(crate) use walk::{stored_default, unknown_fields};
+pub(crate) use shape::{Shape, stored_default};
+pub(crate) use walk::unknown_fields;
 
 /// A resource kind with a JSON spec. Field paths in its violations start with `spec`.
 pub trait JsonKind: 'static {
@@ -60,6 +64,18 @@ pub trait JsonKind: 'static {
     }
 }
 
+/// Returns the same as [`JsonKind::decode`], but builds no JSON tree for a regular spec. It compiles the
+/// spec's decoder a second time, so only kinds with very many resources use it.
+pub(crate) fn decode_directly<K: JsonKind>(spec: &[u8]) -> Result<K::Spec, Violations> {
+    let kind = registry::by_name(K::DESCRIPTOR.name);
+    if kind.is_some_and(|kind| kind.json_shape().is_regular(spec))
+        && let Ok(decoded) = serde_json::from_slice(spec)
+    {
+        return Ok(decoded);
+    }
+    from_value::<K>(&parse(spec)?)
+}
+
 /// Parses a spec, and removes the fields that are `null`.
 pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
     let mut fields = Value::Object(serde_json::from_slice(spec).map_err(|error| {
@@ -71,10 +87,10 @@ pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
     Ok(fields)
 }
 
-/// Decodes a parsed spec. Every spec passes here, whether it is written, stored or received over KDS.
+/// Decodes a parsed spec, whether it is written, stored or received over KDS.
 pub(crate) fn from_value<K: JsonKind + ?Sized>(spec: &Value) -> Result<K::Spec, Violations> {
     let kind = registry::by_name(K::DESCRIPTOR.name);
-    if let Some(path) = kind.and_then(|kind| walk::list_for_object(kind.json_schema(), spec)) {
+    if let Some(path) = kind.and_then(|kind| walk::list_for_object(kind.json_shape(), spec)) {
         let mut violations = Violations::new();
         violations.add(format!("spec{path}"), "must be an object, not a list");
         return Err(violations);
@@ -98,56 +114,49 @@ pub(crate) fn schema<K: JsonKind>() -> Value {
     schema.to_value()
 }
 
-/// Fills in the defaults of `schema` and validates the result.
+/// Fills in the defaults of a [parsed](parse) spec, and validates the result.
 pub(crate) fn validate<K: JsonKind>(
-    spec: &[u8],
-    schema: &Value,
+    mut fields: Value,
+    shape: &Shape,
     context: &AdmissionContext<'_>,
 ) -> ValidatedSpec {
-    let mut validated = ValidatedSpec {
-        violations: Violations::new(),
-        strict_violations: Violations::new(),
-        labels: Vec::new(),
-        spec: spec.to_vec(),
-    };
-    let decoded = parse(spec).and_then(|mut fields| {
-        // A misspelled field would silently have no effect. Other unknown fields may come from a
-        // newer Kuma, so they only cause warnings.
-        for (field, similar) in unknown_fields(schema, &fields) {
-            if let Some(similar) = similar {
-                let reason = format!("unknown field, did you mean {similar:?}?");
-                validated.strict_violations.add(field, reason);
-            }
+    let mut strict_violations = Violations::new();
+    // A misspelled field would silently have no effect. Other unknown fields may come from a
+    // newer Kuma, so they only cause warnings.
+    for (field, similar) in unknown_fields(shape, &fields) {
+        if let Some(similar) = similar {
+            strict_violations.add(field, format!("unknown field, did you mean {similar:?}?"));
         }
-        walk::set_defaults(schema, &mut fields);
-        validated.spec = fields.to_string().into_bytes();
-        from_value::<K>(&fields)
-    });
-    match decoded {
-        Ok(spec) => {
-            validated.violations = K::validate(&spec, context);
-            validated
-                .strict_violations
-                .extend(K::validate_strict(&spec, context));
-        }
-        Err(violations) => validated.violations = violations,
     }
-    validated
+    walk::set_defaults(shape, &mut fields);
+    let violations = match from_value::<K>(&fields) {
+        Ok(spec) => {
+            strict_violations.extend(K::validate_strict(&spec, context));
+            K::validate(&spec, context)
+        }
+        Err(violations) => violations,
+    };
+    ValidatedSpec {
+        violations,
+        strict_violations,
+        labels: Vec::new(),
+        spec: serde_json::to_vec(&fields).unwrap_or_default(),
+    }
 }
 
 /// Returns the kind's own warnings, and one for each unknown field.
-pub(crate) fn warnings<K: JsonKind>(spec: &[u8], schema: &Value) -> Violations {
-    let Ok(fields) = parse(spec) else {
-        return Violations::new();
-    };
-    let decoded = from_value::<K>(&fields);
+pub(crate) fn warnings<K: JsonKind>(spec: &[u8], shape: &Shape) -> Violations {
+    let decoded = K::decode(spec);
     let mut warnings = decoded.map(|spec| K::warnings(&spec)).unwrap_or_default();
+    if shape.is_regular(spec) {
+        return warnings;
+    }
     let reason = if crate::gateway_api::is_kind(K::DESCRIPTOR.name) {
         "unknown field: it is stored, but has no effect"
     } else {
         UNKNOWN_FIELD
     };
-    for (field, _) in unknown_fields(schema, &fields) {
+    for (field, _) in unknown_fields(shape, &parse(spec).unwrap_or_default()) {
         warnings.add(field, reason);
     }
     warnings

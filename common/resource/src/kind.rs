@@ -24,6 +24,16 @@ pub struct ValidatedSpec {
 }
 
 impl ValidatedSpec {
+    /// Returns the result for a spec that cannot be parsed.
+    pub(crate) fn rejected(violations: Violations, spec: &[u8]) -> Self {
+        Self {
+            violations,
+            strict_violations: Violations::new(),
+            labels: Vec::new(),
+            spec: spec.to_vec(),
+        }
+    }
+
     /// Decodes the spec once, then validates and defaults it.
     pub(crate) fn new<K: Kind>(
         spec: &[u8],

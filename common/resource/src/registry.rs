@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::edge;
 use crate::format::proto_json::nearest;
 use crate::format::spec::decode_fields;
-use crate::json_kind::JsonKind;
+use crate::ignored_fields::IgnoredField;
+use crate::json_kind::{JsonKind, Shape};
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, ValidatedSpec};
 use crate::meta::{KindName, Resource};
 use crate::namespace::NamespaceAccess;
@@ -168,7 +169,9 @@ pub fn is_user_kind(kind: &KindName) -> bool {
 
 type ValidateFn = fn(&[u8], &AdmissionContext<'_>) -> Result<ValidatedSpec, prost::DecodeError>;
 
-type DecodePolicyFn = fn(&Resource, &Value) -> TargetRefPolicy;
+type ValidateJsonFn = fn(Value, &Shape, &AdmissionContext<'_>) -> ValidatedSpec;
+
+type DecodePolicyFn = fn(&Resource, &Shape) -> TargetRefPolicy;
 
 /// A type-erased kind, for code that handles all kinds uniformly.
 #[derive(Clone, Copy, Debug)]
@@ -198,11 +201,11 @@ enum Validator {
         warnings: fn(&[u8]) -> Result<Violations, prost::DecodeError>,
         normalize: fn(&[u8]) -> Result<Vec<u8>, prost::DecodeError>,
     },
-    /// With the kind's [`JsonKind`] implementation. The functions take the result of `schema`.
+    /// With the kind's [`JsonKind`] implementation. The functions take the shape of `schema`.
     Json {
         schema: fn() -> Value,
-        validate: fn(&[u8], &Value, &AdmissionContext<'_>) -> ValidatedSpec,
-        warnings: fn(&[u8], &Value) -> Violations,
+        validate: ValidateJsonFn,
+        warnings: fn(&[u8], &Shape) -> Violations,
         decode_policy: Option<DecodePolicyFn>,
     },
 }
@@ -313,7 +316,7 @@ impl KindEntry {
     pub fn decode_target_ref_policy(&self, resource: &Resource) -> Option<TargetRefPolicy> {
         match self.validator {
             Validator::Json { decode_policy, .. } => {
-                Some(decode_policy?(resource, self.json_schema()))
+                Some(decode_policy?(resource, self.json_shape()))
             }
             Validator::Message { .. } => None,
         }
@@ -322,13 +325,28 @@ impl KindEntry {
     /// Returns the schema that is derived from the spec of a [`JsonKind`], or `Null` for any other
     /// kind.
     pub fn json_schema(&self) -> &'static Value {
-        static SCHEMAS: [OnceLock<Value>; KINDS.len()] = [const { OnceLock::new() }; KINDS.len()];
-        let mut cells = KINDS.iter().zip(&SCHEMAS);
-        let cell = cells.find(|(kind, _)| kind.descriptor.name == self.descriptor.name);
-        match (self.validator, cell) {
-            (Validator::Json { schema, .. }, Some((_, cell))) => cell.get_or_init(schema),
-            _ => &Value::Null,
-        }
+        &self.derived().0
+    }
+
+    pub(crate) fn json_shape(&self) -> &'static Shape {
+        &self.derived().1
+    }
+
+    fn derived(&self) -> &'static (Value, Shape) {
+        /// The last one is for all kinds without a schema.
+        static DERIVED: [OnceLock<(Value, Shape)>; KINDS.len() + 1] =
+            [const { OnceLock::new() }; KINDS.len() + 1];
+        let mut names = KINDS.iter().map(|kind| kind.descriptor.name);
+        let index = names.position(|name| name == self.descriptor.name);
+        let (schema, index): (fn() -> Value, _) = match (self.validator, index) {
+            (Validator::Json { schema, .. }, Some(index)) => (schema, index),
+            _ => (Value::default, KINDS.len()),
+        };
+        DERIVED[index].get_or_init(|| {
+            let schema = schema();
+            let shape = Shape::new(&schema);
+            (schema, shape)
+        })
     }
 
     /// Validates an encoded spec and applies its defaults.
@@ -342,14 +360,37 @@ impl KindEntry {
     ) -> Result<ValidatedSpec, prost::DecodeError> {
         match self.validator {
             Validator::Message { validate, .. } => validate(spec, context),
-            Validator::Json { validate, .. } => {
-                let validated = validate(spec, self.json_schema(), context);
-                Ok(ValidatedSpec {
-                    violations: self.universal_paths(validated.violations),
-                    strict_violations: self.universal_paths(validated.strict_violations),
-                    ..validated
-                })
-            }
+            Validator::Json { validate, .. } => Ok(match json_kind::parse(spec) {
+                Ok(fields) => self.validate_json(validate, fields, context),
+                Err(violations) => ValidatedSpec::rejected(violations, spec),
+            }),
+        }
+    }
+
+    /// Like [`Self::validate`], for a [parsed](json_kind::parse) spec. Returns `None` unless this is a JSON
+    /// kind.
+    pub(crate) fn validate_fields(
+        &self,
+        fields: Value,
+        context: &AdmissionContext<'_>,
+    ) -> Option<ValidatedSpec> {
+        match self.validator {
+            Validator::Json { validate, .. } => Some(self.validate_json(validate, fields, context)),
+            Validator::Message { .. } => None,
+        }
+    }
+
+    fn validate_json(
+        &self,
+        validate: ValidateJsonFn,
+        fields: Value,
+        context: &AdmissionContext<'_>,
+    ) -> ValidatedSpec {
+        let validated = validate(fields, self.json_shape(), context);
+        ValidatedSpec {
+            violations: self.universal_paths(validated.violations),
+            strict_violations: self.universal_paths(validated.strict_violations),
+            ..validated
         }
     }
 
@@ -362,7 +403,7 @@ impl KindEntry {
         let mut warnings = match self.validator {
             Validator::Message { warnings, .. } => warnings(spec)?,
             Validator::Json { warnings, .. } => {
-                self.universal_paths(warnings(spec, self.json_schema()))
+                self.universal_paths(warnings(spec, self.json_shape()))
             }
         };
         warnings.extend(self.ignored_fields(spec));
@@ -372,7 +413,9 @@ impl KindEntry {
     /// Returns a warning for each ignored field that an encoded spec sets.
     fn ignored_fields(&self, spec: &[u8]) -> Violations {
         let name = self.descriptor.name;
-        if ignored_fields::of_kind(name).next().is_none() {
+        // Most specs set none, which a JSON text shows without being parsed.
+        let may_set = |field: &IgnoredField| !self.descriptor.is_json() || field.may_be_in(spec);
+        if !ignored_fields::of_kind(name).any(may_set) {
             return Violations::new();
         }
         let mut document = Value::Object(decode_fields(self, spec).unwrap_or_default());

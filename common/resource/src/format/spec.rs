@@ -37,7 +37,7 @@ pub(crate) fn read(
                 if let Value::Object(fields) = &mut fields {
                     fields.retain(|key, _| !ignored_keys.contains(&key.as_str()));
                 }
-                Ok(fields.to_string().into())
+                Ok(serde_json::to_vec(&fields).unwrap_or_default().into())
             }
             other => Err(single_violation(format!(
                 "must be an object, not {}",

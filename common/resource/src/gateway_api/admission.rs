@@ -33,18 +33,16 @@ pub(crate) fn admit(
     let mut violations =
         check_root(|checker| set_identity(&kind.descriptor, &key.name, &mut own_labels, checker));
     let is_from_api_server = own_labels.contains_key(label::GENERATION);
-    let spec = if is_from_api_server {
+    let fields = if is_from_api_server {
         // Anyone who can write the object can label it, so these do not say who owns it.
         own_labels.remove(common::ORIGIN);
         own_labels.remove(common::ZONE);
-        parsed.spec.to_vec()
+        None
     } else {
         violations.extend(labels::check(&kind.descriptor, key, &own_labels, mode));
         violations.extend(check_not_masked(parsed));
-        apply_crd(parsed, existing).unwrap_or_else(|found| {
-            violations.extend(found);
-            Vec::new()
-        })
+        let fields = apply_crd(parsed, existing);
+        fields.map_err(|found| violations.extend(found)).ok()
     };
     if !violations.is_empty() {
         return Err(violations);
@@ -55,10 +53,13 @@ pub(crate) fn admit(
         name: &key.name,
         create: existing.is_none(),
     };
-    // Only protobuf specs fail to decode.
-    let validated = kind
-        .validate(&spec, &context)
-        .map_err(|error| check_spec(|checker| checker.reject("", error)))?;
+    let validated = match fields.and_then(|fields| kind.validate_fields(fields, &context)) {
+        Some(validated) => validated,
+        // Only protobuf specs fail to decode.
+        None => kind
+            .validate(&parsed.spec, &context)
+            .map_err(|error| check_spec(|checker| checker.reject("", error)))?,
+    };
     // A policy that is not stored could not make its routes fail closed.
     if !is_from_api_server || !super::EDGE_KINDS.contains(&kind.descriptor.name) {
         violations.extend(validated.violations);
@@ -105,7 +106,7 @@ fn set_identity(
 }
 
 /// Returns the spec with its defaults.
-fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Vec<u8>, Violations> {
+fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Value, Violations> {
     let kind = parsed.key.kind.as_str();
     let mut spec = json_kind::parse(&parsed.spec)?;
     let mut violations = crd::apply(kind, &mut spec);
@@ -132,6 +133,5 @@ fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Vec
             }
         }
     }));
-    violations.is_empty().then_some(()).ok_or(violations)?;
-    Ok(spec.to_string().into_bytes())
+    violations.is_empty().then_some(spec).ok_or(violations)
 }

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{BackendRef, ObjectRef, ParentRef, descriptor};
-use crate::json_kind::JsonKind;
+use crate::json_kind::{self, JsonKind};
 use crate::kind::Descriptor;
+use crate::violation::Violations;
 
 /// Routes HTTP requests from listeners to backends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +27,10 @@ impl JsonKind for HTTPRoute {
 
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("HTTPRoute", "httproutes", &[]);
+
+    fn decode(spec: &[u8]) -> Result<Self, Violations> {
+        json_kind::decode_directly::<Self>(spec)
+    }
 }
 
 /// Matches, and what happens to the requests that meet any of them.
@@ -294,6 +299,10 @@ impl JsonKind for GRPCRoute {
 
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("GRPCRoute", "grpcroutes", &[]);
+
+    fn decode(spec: &[u8]) -> Result<Self, Violations> {
+        json_kind::decode_directly::<Self>(spec)
+    }
 }
 
 /// Matches, and what happens to the calls that meet any of them.

@@ -1,7 +1,8 @@
-//! Walks a spec along its schema, to fill in defaults and to find unknown fields.
+//! Walks a spec along its shape, to fill in defaults and to find unknown fields.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use super::Shape;
 use crate::format::path::Path;
 use crate::format::proto_json::nearest;
 use crate::violation::MAX_LISTED;
@@ -26,43 +27,24 @@ pub(super) fn remove_nulls(value: &mut Value) {
     }
 }
 
-/// Returns the schema of the value itself if `schema` is that of an `Option`.
-fn non_null(schema: &Value) -> &Value {
-    match schema["anyOf"].as_array().map(Vec::as_slice) {
-        Some([value, null]) if null["type"] == "null" => value,
-        _ => schema,
-    }
-}
-
-fn properties(schema: &Value) -> Option<&Map<String, Value>> {
-    non_null(schema)["properties"].as_object()
-}
-
-/// Returns the default that is stored for a missing field. Zero values are implied.
-pub(crate) fn stored_default(schema: &Value) -> Option<&Value> {
-    schema.get("default").filter(|default| match default {
-        Value::String(text) => !text.is_empty(),
-        Value::Number(number) => number.as_f64() != Some(0.0),
-        Value::Bool(flag) => *flag,
-        Value::Null | Value::Array(_) | Value::Object(_) => false,
-    })
-}
-
 /// Adds the missing fields that have a default, in the objects that are present.
-pub(super) fn set_defaults(schema: &Value, value: &mut Value) {
+pub(super) fn set_defaults(shape: &Shape, value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            for (name, schema) in properties(schema).into_iter().flatten() {
-                if let Some(value) = fields.get_mut(name) {
-                    set_defaults(schema, value);
-                } else if let Some(default) = stored_default(schema) {
-                    fields.insert(name.clone(), default.clone());
+            for (name, value) in fields.iter_mut() {
+                if let Some(shape) = shape.field(name) {
+                    set_defaults(shape, value);
+                }
+            }
+            for (name, shape) in shape.fields.iter().flatten() {
+                if let Some(default) = &shape.default {
+                    fields.entry(name).or_insert_with(|| default.clone());
                 }
             }
         }
         Value::Array(items) => {
             for item in items {
-                set_defaults(&non_null(schema)["items"], item);
+                set_defaults(shape.items(), item);
             }
         }
         _ => {}
@@ -73,53 +55,46 @@ pub(super) fn set_defaults(schema: &Value, value: &mut Value) {
 ///
 /// Serde would assign its items to the fields in order. The checks that look up fields by name, such
 /// as those of roles and namespaces, would then miss values that take effect.
-pub(super) fn list_for_object(schema: &Value, value: &Value) -> Option<String> {
+pub(super) fn list_for_object(shape: &Shape, value: &Value) -> Option<String> {
     match value {
-        Value::Array(_) if properties(schema).is_some() => Some(String::new()),
+        Value::Array(_) if shape.fields.is_some() => Some(String::new()),
         Value::Array(items) => items.iter().enumerate().find_map(|(index, item)| {
-            let path = list_for_object(non_null(schema).get("items")?, item)?;
+            let path = list_for_object(shape.items(), item)?;
             Some(format!("[{index}]{path}"))
         }),
         Value::Object(fields) => fields.iter().find_map(|(name, field)| {
-            if !field.is_array() && !field.is_object() {
-                return None;
-            }
-            let known = properties(schema).and_then(|known| known.get(name));
-            let schema = known.or_else(|| non_null(schema).get("additionalProperties"))?;
-            Some(format!(".{name}{}", list_for_object(schema, field)?))
+            let path = list_for_object(shape.field(name).unwrap_or_else(|| shape.values()), field)?;
+            Some(format!(".{name}{path}"))
         }),
         _ => None,
     }
 }
 
-/// Returns the paths of the fields that the schema lacks, each with the missing field that it
+/// Returns the paths of the fields that the shape lacks, each with the missing field that it
 /// resembles, if any. The list has at most [`MAX_LISTED`] entries of each sort.
-pub(crate) fn unknown_fields<'a>(
-    schema: &'a Value,
-    spec: &Value,
-) -> Vec<(String, Option<&'a str>)> {
+pub(crate) fn unknown_fields<'a>(shape: &'a Shape, spec: &Value) -> Vec<(String, Option<&'a str>)> {
     let mut path = Path::default();
     path.push_field("spec");
     let mut found = [Vec::new(), Vec::new()];
-    collect_unknown(schema, spec, &mut path, &mut found);
+    collect_unknown(shape, spec, &mut path, &mut found);
     found.concat()
 }
 
 fn collect_unknown<'a>(
-    schema: &'a Value,
+    shape: &'a Shape,
     value: &Value,
     path: &mut Path,
     found: &mut [Vec<(String, Option<&'a str>)>; 2],
 ) {
-    match (value, properties(schema)) {
+    match (value, &shape.fields) {
         (Value::Object(fields), Some(known)) => {
             for (name, value) in fields {
                 let parent = path.push_field(name);
-                if let Some(schema) = known.get(name) {
-                    collect_unknown(schema, value, path, found);
+                if let Some(shape) = shape.field(name) {
+                    collect_unknown(shape, value, path, found);
                 } else {
-                    let missing = known.keys().filter(|name| !fields.contains_key(*name));
-                    let similar = nearest(name, missing.map(String::as_str));
+                    let names = known.iter().map(|(name, _)| name.as_str());
+                    let similar = nearest(name, names.filter(|name| !fields.contains_key(*name)));
                     let [misspelled, other] = &mut *found;
                     let list = if similar.is_some() { misspelled } else { other };
                     if list.len() < MAX_LISTED {
@@ -132,7 +107,7 @@ fn collect_unknown<'a>(
         (Value::Array(items), _) => {
             for (index, item) in items.iter().enumerate() {
                 let parent = path.push_index(index);
-                collect_unknown(&non_null(schema)["items"], item, path, found);
+                collect_unknown(shape.items(), item, path, found);
                 path.truncate(parent);
             }
         }

@@ -142,14 +142,12 @@ impl RoutePolicies {
 /// Validates a policy like any JSON kind, and also rejects what cannot apply to the listener or route
 /// that it names.
 pub(crate) fn validate<K: TargetRefKind>(
-    spec: &[u8],
-    schema: &Value,
+    fields: Value,
+    shape: &json_kind::Shape,
     context: &AdmissionContext<'_>,
 ) -> ValidatedSpec {
-    let mut validated = json_kind::validate::<K>(spec, schema, context);
-    // The kind has reported a malformed spec.
-    let fields = json_kind::parse(spec).unwrap_or_default();
     let violations = check_spec(|checker| check_part::<K>(&fields, checker));
+    let mut validated = json_kind::validate::<K>(fields, shape, context);
     validated.violations.extend(violations);
     validated
 }

@@ -171,8 +171,8 @@ pub struct TargetRefPolicy {
 }
 
 impl TargetRefPolicy {
-    /// Decodes a resource of kind `K`, whose spec has this schema.
-    pub(crate) fn decode<K: TargetRefKind>(resource: &Resource, schema: &Value) -> Self {
+    /// Decodes a resource of kind `K`, whose spec has this shape.
+    pub(crate) fn decode<K: TargetRefKind>(resource: &Resource, shape: &json_kind::Shape) -> Self {
         let fields = json_kind::parse(&resource.spec);
         let typed = fields.as_ref().map_err(Clone::clone);
         let typed = typed.and_then(json_kind::from_value::<K>);
@@ -182,9 +182,9 @@ impl TargetRefPolicy {
         });
         let fields = fields.unwrap_or_default();
         let valid = if typed.is_ok() { &fields } else { &Value::Null };
-        let unknown_fields = json_kind::unknown_fields(schema, &fields);
+        let unknown_fields = json_kind::unknown_fields(shape, &fields);
         // Kuma ignores the parts that the kind does not have.
-        let part = |name: &str| schema["properties"].get(name).and_then(|_| valid.get(name));
+        let part = |name: &str| shape.field(name).and_then(|_| valid.get(name));
         let origin = match resource.label(label::ORIGIN) {
             Some("global") => PolicyOrigin::Global,
             Some("zone") => PolicyOrigin::Zone,

@@ -1,0 +1,84 @@
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::*;
+use crate::gateway_api::HTTPRoute;
+
+fn route() -> Value {
+    let edits = json!({"set": [{"name": "a", "value": "b"}], "remove": ["c"]});
+    let filter = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": edits});
+    json!({
+        "parentRefs": [{"name": "edge", "port": 80}],
+        "hostnames": ["a.example.com"],
+        "rules": [{
+            "matches": [{"path": {"type": "Exact", "value": "/a"}}],
+            "backendRefs": [{"name": "app", "port": 8080, "filters": [filter]}],
+            "timeouts": {"request": "1s"},
+            "sessionPersistence": {"type": "Cookie"},
+        }],
+    })
+}
+
+/// Returns the JSON pointers of a value and all its parts.
+fn pointers(value: &Value, own: &str) -> Vec<String> {
+    let parts: Vec<_> = match value {
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, part)| (name.clone(), part))
+            .collect(),
+        Value::Array(items) => (0..)
+            .map(|index: usize| index.to_string())
+            .zip(items)
+            .collect(),
+        _ => Vec::new(),
+    };
+    let below = parts
+        .into_iter()
+        .flat_map(|(step, part)| pointers(part, &format!("{own}/{step}")));
+    below.chain([own.to_owned()]).collect()
+}
+
+fn shape() -> &'static Shape {
+    registry::by_name("HTTPRoute").unwrap().json_shape()
+}
+
+fn assert_decoders_agree(text: &str) {
+    let from_tree = parse(text.as_bytes()).and_then(|fields| from_value::<HTTPRoute>(&fields));
+    assert_eq!(HTTPRoute::decode(text.as_bytes()), from_tree, "{text}");
+}
+
+#[test]
+fn usual_route_is_regular() {
+    assert!(shape().is_regular(route().to_string().as_bytes()));
+}
+
+#[test]
+fn duplicate_and_escaped_keys_decode_as_from_a_tree() {
+    for text in [
+        r#"{"hostnames": ["a"], "hostnames": ["b"]}"#,
+        r#"{"rules": [{"backendRefs": [{"name": "a", "name": "b"}]}]}"#,
+        r#"{"\u0072ules": [["name"]]}"#,
+        r#"{"hostnames": []} {}"#,
+    ] {
+        assert_decoders_agree(text);
+    }
+}
+
+proptest! {
+    #[test]
+    fn direct_decoding_equals_decoding_from_a_tree(
+        edits in prop::collection::vec((any::<prop::sample::Index>(), 0..9_usize), 1..3),
+    ) {
+        let values = json!([null, [], ["edge"], [[]], {}, {"nam": "a"}, {"type": null}, 1.5, "a"]);
+        let mut spec = route();
+        for (place, value) in edits {
+            let pointer = place.get(&pointers(&spec, "")).clone();
+            *spec.pointer_mut(&pointer).unwrap() = values[value].clone();
+        }
+        let text = spec.to_string();
+        assert_decoders_agree(&text);
+        if shape().is_regular(text.as_bytes()) {
+            prop_assert_eq!(unknown_fields(shape(), &spec), []);
+        }
+    }
+}
