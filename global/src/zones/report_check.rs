@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 
+use torii_api_types::gateway_api::shared_status;
 use torii_api_types::status::{ProblemCode, ReportedProxy, is_in_sync, wire_name};
 use torii_proto::torii::status::v1::{Problem, ProxyReport, Severity, ZoneReport};
 
@@ -98,7 +99,10 @@ impl ReportChecker {
         if let Some(changes) = &mut report.gateway_api {
             let objects = continue_or_restart(&mut self.objects, &mut changes.full);
             for object in &changes.objects {
-                let size = (!object.status.is_empty()).then(|| object.encoded_len());
+                // A shared status counts for each object, because other nodes get a copy for each.
+                let shared = shared_status(changes, object).map_or(0, <[u8]>::len);
+                let has_status = shared > 0 || !object.status.is_empty();
+                let size = has_status.then(|| object.encoded_len() + shared);
                 objects.set(&[&object.kind, &object.namespace, &object.name], size);
             }
             largest = largest.max(objects.total);

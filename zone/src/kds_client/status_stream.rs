@@ -10,7 +10,7 @@ use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 
-use torii_api_types::gateway_api::next_report;
+use torii_api_types::gateway_api::{next_report, share_statuses};
 use torii_api_types::status::at_revision;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
@@ -37,7 +37,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
-    // The first report has the status of every route, which is as large as a full sync and repetitive.
+    // The first report has the status of every route, which is large and repetitive.
     let mut client = ZoneStatusClient::new(channel)
         .send_compressed(CompressionEncoding::Gzip)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -47,6 +47,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
         Err(status) => return status.to_string(),
     };
     liveness.expect_heartbeats(response.metadata().contains_key(header::HEARTBEATS));
+    let shares_statuses = response.metadata().contains_key(header::SHARED_STATUSES);
     let mut acks = response.into_inner();
     let reading = async {
         loop {
@@ -59,13 +60,13 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     };
     let ended = tokio::select! {
         ended = reading => ended,
-        () = send_reports(kds, queue) => "status stream closed".to_owned(),
+        () = send_reports(kds, queue, shares_statuses) => "status stream closed".to_owned(),
     };
     liveness.expect_heartbeats(false);
     ended
 }
 
-async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
+async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, shares_statuses: bool) {
     let mut progress = kds.engine.progress();
     let mut engine_status = kds.engine.status();
     let mut proxies = kds.inventory.changes();
@@ -121,7 +122,10 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
             base.hostnames = Some((*hostnames).clone());
             sent_hostnames = Some(hostnames);
         }
-        let objects = next_report(&mut sent_statuses, &current.statuses, MAX_STATUS_BYTES);
+        let mut objects = next_report(&mut sent_statuses, &current.statuses, MAX_STATUS_BYTES);
+        if shares_statuses {
+            share_statuses(&mut objects);
+        }
         let is_continued = objects.continued;
         let is_news = objects.full || was_continued || !objects.objects.is_empty();
         base.gateway_api = is_news.then_some(objects);

@@ -44,6 +44,7 @@ pub fn next_report(
             namespace: id.name.namespace.to_string(),
             name: id.name.name.to_string(),
             status: json.unwrap_or_default(),
+            status_number: 0,
         };
         bytes += prost::Message::encoded_len(&object);
         report.objects.push(object);
@@ -63,6 +64,31 @@ pub fn next_report(
     report
 }
 
+/// Lists each distinct status of a report once, and makes the objects refer to it.
+pub fn share_statuses(report: &mut GatewayApiReport) {
+    let mut numbers = BTreeMap::new();
+    for object in report
+        .objects
+        .iter_mut()
+        .filter(|own| !own.status.is_empty())
+    {
+        let number = numbers.entry(std::mem::take(&mut object.status));
+        object.status_number = *number.or_insert_with_key(|status| {
+            report.statuses.push(status.clone());
+            u32::try_from(report.statuses.len()).unwrap_or(u32::MAX)
+        });
+    }
+}
+
+/// Returns the status of `report` that an object refers to, as JSON.
+pub fn shared_status<'a>(
+    report: &'a GatewayApiReport,
+    object: &GatewayApiObject,
+) -> Option<&'a [u8]> {
+    let index = usize::try_from(object.status_number.checked_sub(1)?).ok()?;
+    report.statuses.get(index).map(Vec::as_slice)
+}
+
 /// The receiving end of [`next_report`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReportedObjects {
@@ -74,13 +100,15 @@ pub struct ReportedObjects {
 
 impl ReportedObjects {
     /// Applies a report. An object whose status cannot be read has none.
-    pub fn apply(&mut self, report: GatewayApiReport) {
+    pub fn apply(&mut self, mut report: GatewayApiReport) {
         if report.full {
             self.statuses.clear();
         }
         self.is_incomplete = report.continued;
         let (mut names, mut decoded) = (Interner::<str>::default(), BTreeMap::new());
-        for object in report.objects {
+        for mut object in std::mem::take(&mut report.objects) {
+            let shared = shared_status(&report, &object);
+            let source = (object.status_number, std::mem::take(&mut object.status));
             let id = ApiObjectId {
                 kind: names.intern(object.kind),
                 name: NamespacedName {
@@ -89,9 +117,11 @@ impl ReportedObjects {
                 },
                 global: true,
             };
-            let status = decoded
-                .entry(object.status)
-                .or_insert_with_key(|json| serde_json::from_slice(json).ok().map(Arc::new));
+            let status = decoded.entry(source).or_insert_with_key(|(_, own)| {
+                serde_json::from_slice(shared.unwrap_or(own))
+                    .ok()
+                    .map(Arc::new)
+            });
             match status {
                 Some(status) => self.statuses.insert(id, Arc::clone(status)),
                 None => self.statuses.remove(&id),

@@ -62,6 +62,31 @@ fn reports_in_parts_add_up_to_the_global_objects() {
 }
 
 #[test]
+fn report_with_shared_statuses_is_smaller_and_has_the_same_effect() {
+    let (mut sent, mut received) = (None, ReportedObjects::default());
+    let mut current = routes(100).update(id("HTTPRoute", "r1", true), status(2));
+    let mut report = next_report(&mut sent, &current, usize::MAX);
+    let size = prost::Message::encoded_len(&report);
+    share_statuses(&mut report);
+    assert_eq!(report.statuses.len(), 2);
+    assert!(prost::Message::encoded_len(&report) < size * 2 / 3);
+    received.apply(report);
+    assert_eq!(received.statuses, current);
+
+    current.remove(&id("HTTPRoute", "r1", true));
+    current.insert(id("HTTPRoute", "r2", true), status(3));
+    let mut report = next_report(&mut sent, &current, usize::MAX);
+    share_statuses(&mut report);
+    received.apply(report.clone());
+    assert_eq!(received.statuses, current);
+
+    // An object that refers to no status has none.
+    report.statuses.clear();
+    received.apply(report);
+    assert_eq!(received.statuses.len(), 98);
+}
+
+#[test]
 fn gateway_without_proxy_is_one_error_and_unknown_is_a_warning() {
     let gateway = |programmed: ApiCondition| {
         let conditions = vec![ApiCondition::ok(ACCEPTED), programmed];
