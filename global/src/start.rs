@@ -421,6 +421,7 @@ fn kds_server_state(
         allowlist: Arc::new(config.unauthenticated_zones.clone()),
         trusted_zones: config.trusted_zones.as_slice().into(),
         encoder: zones::Encoder::new(queries.store.clone()),
+        indexes: zones::ViewIndexCache::default(),
         registry: zones::ZoneRegistry::default(),
         sync_limits: Arc::default(),
         query_streams: queries.streams.clone(),

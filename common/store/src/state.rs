@@ -123,6 +123,12 @@ impl View {
         self.0.digest()
     }
 
+    /// Returns whether both are clones of one view, in constant time. Unlike the
+    /// [digest](Self::digest), this also covers the metadata.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Returns the audit log.
     pub fn audit(&self) -> &AuditLog {
         &self.0.audit_log

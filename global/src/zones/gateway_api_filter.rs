@@ -2,6 +2,7 @@
 //! gateways and routes that an edge policy restricts. Pure: no I/O, clock or randomness.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use torii_kds::WireKey;
 use torii_kds::scope::Variant;
@@ -10,13 +11,14 @@ use torii_resource::{KindName, Resource, gateway_api};
 use torii_store::{Batch, View};
 
 use super::encode::scope;
+use super::view_index::{ObjectGroup, ViewIndex};
 use crate::gateway_api::placement::GatewayPlacement;
 
 /// The placement as of a zone's last full snapshot.
 #[derive(Clone, Debug)]
 pub(super) struct GatewayApiFilter {
     zone: String,
-    placement: GatewayPlacement,
+    placement: Arc<GatewayPlacement>,
     /// What the zone would serve without its policies. Empty for a Torii zone.
     unenforceable: BTreeMap<KindName, BTreeSet<WireKey>>,
     /// The kinds of which the zone lacks an object. For the others, it uses the entries that all zones
@@ -25,8 +27,8 @@ pub(super) struct GatewayApiFilter {
 }
 
 impl GatewayApiFilter {
-    pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
-        let placement = GatewayPlacement::new(view);
+    pub(super) fn for_zone(zone: &str, variant: Variant, index: &ViewIndex) -> Self {
+        let (view, placement) = (&index.view, Arc::clone(index.placement()));
         let mut unenforceable = BTreeMap::<_, BTreeSet<_>>::new();
         for key in placement.protected().iter().filter(|_| !variant.is_torii()) {
             let sent = view.get(key).and_then(|stored| scope(variant).key(stored));
@@ -54,14 +56,25 @@ impl GatewayApiFilter {
         // A later batch may have undone the move. This one would then send a route without its policy.
         may_move_policy && view.revision() != batch.revision
             || (may_move_policy || kinds.any(GatewayPlacement::depends_on))
-                && GatewayPlacement::new(view) != self.placement
+                && GatewayPlacement::new(view) != *self.placement
     }
 
-    /// Filters the snapshot of `view`.
-    pub(super) fn adapt_snapshot(&mut self, view: &View, snapshot: &mut FullSnapshot) {
+    /// Filters the snapshot of the view of `index`.
+    pub(super) fn adapt_snapshot(&mut self, index: &ViewIndex, snapshot: &mut FullSnapshot) {
         for (kind, entries) in &mut snapshot.types {
             if gateway_api::is_kind(kind.as_str()) {
-                let placed = self.placed(view.list(kind.as_str()).map(|resource| &**resource));
+                let groups = index.object_groups(kind);
+                let is_placed = |(gateways, _): &&ObjectGroup| {
+                    gateways.iter().any(|zones| zones.contains(&self.zone))
+                };
+                if groups.iter().all(|group| is_placed(&group)) {
+                    continue;
+                }
+                let objects = groups
+                    .iter()
+                    .filter(is_placed)
+                    .flat_map(|(_, objects)| objects);
+                let placed = wire_keys(objects.map(Arc::as_ref));
                 if entries.iter().any(|entry| !placed.contains(&entry.key)) {
                     let kept = entries.iter().filter(|entry| placed.contains(&entry.key));
                     *entries = kept.cloned().collect();
@@ -84,7 +97,9 @@ impl GatewayApiFilter {
                     .changes
                     .iter()
                     .filter(|change| change.key.kind == *kind);
-                let placed = self.placed(of_kind.filter_map(|change| change.after.as_deref()));
+                let objects = of_kind.filter_map(|change| change.after.as_deref());
+                let placed =
+                    wire_keys(objects.filter(|own| self.placement.includes(&self.zone, own)));
                 let withheld = changes
                     .upserts
                     .extract_if(.., |resource| !placed.contains(&resource.key));
@@ -104,10 +119,11 @@ impl GatewayApiFilter {
             }
         }
     }
+}
 
-    fn placed<'a>(&self, resources: impl Iterator<Item = &'a Resource>) -> BTreeSet<WireKey> {
-        let scope = scope(Variant::Torii);
-        let placed = resources.filter(|resource| self.placement.includes(&self.zone, resource));
-        placed.filter_map(|resource| scope.key(resource)).collect()
-    }
+fn wire_keys<'a>(resources: impl Iterator<Item = &'a Resource>) -> BTreeSet<WireKey> {
+    let scope = scope(Variant::Torii);
+    resources
+        .filter_map(|resource| scope.key(resource))
+        .collect()
 }

@@ -196,8 +196,9 @@ async fn forward_store_events(
     // The encoder's view is at least as new as the one that was just read.
     let load = || {
         let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
-        let mut zone_view = ZoneView::for_zone(observer.zone, variant, &view);
-        zone_view.adapt_snapshot(&view, &mut snapshot);
+        let index = zones.indexes.get(view.clone());
+        let mut zone_view = ZoneView::for_zone(observer.zone, variant, &index);
+        zone_view.adapt_snapshot(&index, &mut snapshot);
         let rollout = peer
             .torii
             .then(|| ZoneRolloutView::for_zone(observer.zone, &view));

@@ -18,13 +18,11 @@ pub(super) struct RemoteZoneFilter {
 }
 
 impl RemoteZoneFilter {
-    /// Creates the filter for zone `local` from `view`.
-    pub(super) fn for_zone(local: &str, view: &View) -> Self {
-        let zones = view.list(Zone::DESCRIPTOR.name);
-        let disabled = zones.filter(|zone| is_disabled(zone));
+    /// Creates the filter for zone `local` from the [`disabled_zones`].
+    pub(super) fn for_zone(local: &str, disabled: &BTreeSet<String>) -> Self {
         Self {
             local: local.to_owned(),
-            disabled: disabled.map(|zone| zone.key.name.clone()).collect(),
+            disabled: disabled.clone(),
         }
     }
 
@@ -45,6 +43,13 @@ impl RemoteZoneFilter {
         let zones = self.disabled.iter().chain([&self.local]);
         zones.cloned().collect()
     }
+}
+
+/// Returns the names of the zones that are disabled.
+pub(super) fn disabled_zones(view: &View) -> BTreeSet<String> {
+    let zones = view.list(Zone::DESCRIPTOR.name);
+    let disabled = zones.filter(|zone| is_disabled(zone));
+    disabled.map(|zone| zone.key.name.clone()).collect()
 }
 
 /// Returns whether a Zone is disabled. A Zone that cannot be decoded counts as enabled, like a
@@ -70,7 +75,7 @@ mod tests {
             .await
             .unwrap();
         let mut watch = store.watch(Revision::ZERO);
-        let before = RemoteZoneFilter::for_zone("east", &store.view());
+        let before = RemoteZoneFilter::for_zone("east", &disabled_zones(&store.view()));
         let zone = |name: &str, enabled| {
             let spec = system::Zone {
                 enabled,
@@ -87,7 +92,7 @@ mod tests {
             panic!("expected a batch")
         };
         assert!(before.is_invalidated_by(&batch));
-        let filter = RemoteZoneFilter::for_zone("east", &store.view());
+        let filter = RemoteZoneFilter::for_zone("east", &disabled_zones(&store.view()));
         assert!(!filter.is_invalidated_by(&batch));
         assert_eq!(Vec::from_iter(filter.hidden_zones()), ["east", "north"]);
         store.shutdown().await;

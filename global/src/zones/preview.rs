@@ -10,6 +10,7 @@ use torii_resource::KindName;
 use torii_store::{Batch, View};
 
 use super::encode::{checkpoint, encode_batch, scope};
+use super::view_index::ViewIndex;
 use super::zone_view::ZoneView;
 
 /// What a zone would receive.
@@ -26,7 +27,7 @@ pub(crate) struct ZonePreview {
 /// Passes `batch`, which leads from `before` to `after`, through the filters of a zone's stream.
 pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) -> ZonePreview {
     let scope = scope(Variant::Torii);
-    let mut zone_view = ZoneView::for_zone(zone, Variant::Torii, before);
+    let mut zone_view = ZoneView::for_zone(zone, Variant::Torii, &ViewIndex::new(before.clone()));
     let changes_filters = zone_view.apply_batch(batch, after);
     let types = if changes_filters {
         difference(snapshot(zone, before), snapshot(zone, after))
@@ -75,7 +76,8 @@ fn snapshot(zone: &str, view: &View) -> FullSnapshot {
         types: scope(Variant::Torii).snapshot(view.iter()),
         complete: None,
     };
-    ZoneView::for_zone(zone, Variant::Torii, view).adapt_snapshot(view, &mut snapshot);
+    let index = ViewIndex::new(view.clone());
+    ZoneView::for_zone(zone, Variant::Torii, &index).adapt_snapshot(&index, &mut snapshot);
     snapshot
 }
 

@@ -11,6 +11,7 @@ use torii_store::Store;
 use super::encode::Encoder;
 use super::registry::ZoneRegistry;
 use super::sync_limit::SyncLimits;
+use super::view_index::ViewIndexCache;
 use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::ZoneQueryStreams;
@@ -27,6 +28,7 @@ pub(crate) struct KdsServerState {
     /// Zones whose Dataplanes are enough evidence to place a mesh.
     pub(crate) trusted_zones: Arc<[String]>,
     pub(crate) encoder: Encoder,
+    pub(crate) indexes: ViewIndexCache,
     pub(crate) registry: ZoneRegistry,
     pub(crate) sync_limits: Arc<SyncLimits>,
     /// Query streams of the connected zones.

@@ -107,19 +107,19 @@ async fn receive(
         stored_keys,
         fence: GlobalFence::disabled(),
     };
+    let index = zones.indexes.get(view.clone());
+    let owned = index.owned_by(&client.zone);
     let receiver = match seed {
         Some(seed) => {
             let stored = ZoneResources::new(&view, &client.zone, &origin);
             let is_trusted = zones.trusted_zones.contains(&client.zone);
-            Receiver::new(config(BTreeMap::new())).resuming(seed, stored.versions(is_trusted))
+            Receiver::new(config(BTreeMap::new()))
+                .resuming(seed, stored.versions(owned, is_trusted))
         }
-        None => {
-            let resources = view.iter().map(|resource| &**resource);
-            Receiver::new(config(scope::stored_keys(&origin, resources)))
-        }
+        None => Receiver::new(config(scope::stored_keys(&origin, owned))),
     };
     let check = seed.map(|seed| (view.epoch(), Mutex::new(StoreCheck::new(seed))));
-    drop(view);
+    drop((view, index));
     // Keep the control channel open, although nothing is ever sent on it.
     let (_control, controls) = mpsc::channel(1);
     let store =

@@ -11,6 +11,7 @@ use torii_store::{Batch, View};
 use super::gateway_api_filter::GatewayApiFilter;
 use super::ingress_filter::RemoteZoneFilter;
 use super::scope_filter::{ExcludedResources, is_filtered_by_need};
+use super::view_index::ViewIndex;
 
 /// The filters and generated resources of one zone, as of one revision.
 #[derive(Clone, Debug)]
@@ -27,9 +28,10 @@ pub(super) struct ZoneView {
 }
 
 impl ZoneView {
-    /// Builds the view of `zone` from `view`.
-    pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
-        let remote_zones = RemoteZoneFilter::for_zone(zone, view);
+    /// Builds the view of `zone` from the view of `index`.
+    pub(super) fn for_zone(zone: &str, variant: Variant, index: &ViewIndex) -> Self {
+        let view = &index.view;
+        let remote_zones = RemoteZoneFilter::for_zone(zone, index.disabled_zones());
         let excluded = ExcludedResources::for_zone(zone, variant, view);
         Self {
             variant,
@@ -39,7 +41,7 @@ impl ZoneView {
             }),
             remote_zones,
             excluded,
-            gateway_api: GatewayApiFilter::for_zone(zone, variant, view),
+            gateway_api: GatewayApiFilter::for_zone(zone, variant, index),
             services: (!variant.is_torii())
                 .then(|| ServiceInsights::from_resources(variant, view.iter())),
         }
@@ -55,8 +57,8 @@ impl ZoneView {
 
     /// Removes the entries that the zone does not receive from a full snapshot, and adds the
     /// generated ones.
-    pub(super) fn adapt_snapshot(&mut self, view: &View, snapshot: &mut FullSnapshot) {
-        self.gateway_api.adapt_snapshot(view, snapshot);
+    pub(super) fn adapt_snapshot(&mut self, index: &ViewIndex, snapshot: &mut FullSnapshot) {
+        self.gateway_api.adapt_snapshot(index, snapshot);
         for (kind, entries) in &mut snapshot.types {
             *entries = std::mem::take(entries).hiding(&self.hidden);
             if is_filtered_by_need(kind) {

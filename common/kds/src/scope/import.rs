@@ -150,10 +150,15 @@ impl SyncOrigin {
     pub fn owns(&self, resource: &Resource) -> bool {
         match self {
             Self::Global => resource.label(label::ORIGIN) == Some(GLOBAL),
-            Self::Zone { zone, .. } => {
-                resource.label(label::ORIGIN) == Some(ZONE)
-                    && resource.label(label::ZONE) == Some(&**zone)
-            }
+            Self::Zone { zone, .. } => Self::owning_zone(resource) == Some(&**zone),
         }
+    }
+
+    /// Returns the zone that a stored resource came from, if any.
+    pub fn owning_zone(resource: &Resource) -> Option<&str> {
+        resource
+            .label(label::ORIGIN)
+            .filter(|origin| *origin == ZONE)?;
+        resource.label(label::ZONE)
     }
 }

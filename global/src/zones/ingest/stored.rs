@@ -26,12 +26,17 @@ impl<'a> ZoneResources<'a> {
         Self { view, zone, origin }
     }
 
-    /// Returns the versions to resume from. A resource has its true version only if receiving it
-    /// again would write nothing, so that resuming has the same result as a full sync.
-    pub(in crate::zones) fn versions(&self, is_trusted: bool) -> StoredVersions {
+    /// Returns the versions to resume from, given all resources that the zone owns. A resource has its
+    /// true version only if receiving it again would write nothing, so that resuming has the same result
+    /// as a full sync.
+    pub(in crate::zones) fn versions(
+        &self,
+        owned: impl Iterator<Item = &'a Resource>,
+        is_trusted: bool,
+    ) -> StoredVersions {
         let mut versions = StoredVersions::new();
         let mut meshes = BTreeSet::new();
-        for stored in self.view.iter().filter(|stored| self.origin.owns(stored)) {
+        for stored in owned {
             let mesh = &stored.key.mesh;
             let (key, version) = match self.unchanged_name(stored) {
                 Some(name) => (WireKey::new(mesh, &name), stored_version(stored, &name)),

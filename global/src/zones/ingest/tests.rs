@@ -317,12 +317,13 @@ async fn zone_resumes_only_with_resources_that_would_cause_no_write() {
     let view = fixture.view();
     assert!(view.get(&gateway("edge").key).is_none());
     let stored = ZoneResources::new(&view, "east", &origin);
-    assert_eq!(stored.versions(false), sent);
+    let index = crate::zones::view_index::ViewIndex::new(view.clone());
+    assert_eq!(stored.versions(index.owned_by("east"), false), sent);
 
     // The Dataplane of a trusted zone also places its mesh there.
     let key = WireKey::new("default", "proxy");
     let version = unknown_version(&key);
     sent.insert(KindName::new("Dataplane"), [(key, version)].into());
-    assert_eq!(stored.versions(true), sent);
+    assert_eq!(stored.versions(index.owned_by("east"), true), sent);
     fixture.shutdown().await;
 }

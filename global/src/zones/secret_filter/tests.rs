@@ -220,8 +220,9 @@ async fn kuma_zone_loses_a_gateway_while_a_policy_restricts_it() {
     let encoder = Encoder::new(fixture.store.clone());
     let load = |variant| {
         let (view, mut snapshot) = encoder.snapshot(variant, "cluster");
-        let mut zone = ZoneView::for_zone("east", variant, &view);
-        zone.adapt_snapshot(&view, &mut snapshot);
+        let index = crate::zones::view_index::ViewIndex::new(view);
+        let mut zone = ZoneView::for_zone("east", variant, &index);
+        zone.adapt_snapshot(&index, &mut snapshot);
         let sent = &snapshot.types[&torii_resource::KindName::new("MeshGateway")];
         (zone, sent.iter().count())
     };
@@ -275,8 +276,9 @@ async fn zone_shares_the_entries_of_routes_until_it_lacks_one() {
     let encoder = Encoder::new(fixture.store.clone());
     let load = || {
         let (view, mut snapshot) = encoder.snapshot(Variant::Torii, "cluster");
-        let mut zone = ZoneView::for_zone("east", Variant::Torii, &view);
-        zone.adapt_snapshot(&view, &mut snapshot);
+        let index = crate::zones::view_index::ViewIndex::new(view);
+        let mut zone = ZoneView::for_zone("east", Variant::Torii, &index);
+        zone.adapt_snapshot(&index, &mut snapshot);
         zone
     };
     let mut zone = load();

@@ -75,6 +75,7 @@ impl Fixture {
             trusted_zones: Arc::default(),
             encoder: Encoder::new(store.clone()),
             sync_limits: Arc::new(sync_limits),
+            indexes: crate::zones::ViewIndexCache::default(),
             registry: ZoneRegistry::default(),
             query_streams: crate::zone_query::ZoneQueryStreams::default(),
             stop: stop.clone(),
