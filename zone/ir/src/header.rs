@@ -1,6 +1,7 @@
 //! Header edits, and Envoy's rules for header names and values (gateway-xds §11.2).
 
 use serde::Serialize;
+use thin_vec::ThinVec;
 
 use crate::{format, is_default};
 
@@ -14,15 +15,16 @@ pub const GATEWAY_TAG: &str = "&torii.io/gateway=builtin&";
 /// base.proto).
 const MAX_HEADER_BYTES: usize = 16_384;
 
-/// The edits of a request or a response. Removals apply first.
+/// The edits of a request or a response. Removals apply first. A route has six of these and most are
+/// empty, so each list takes only a pointer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HeaderEdits {
     /// Headers to set or add.
     #[serde(skip_serializing_if = "is_default")]
-    pub values: Vec<HeaderEdit>,
+    pub values: ThinVec<HeaderEdit>,
     /// Names of the headers to remove, each of which passes [`validate_name`].
     #[serde(skip_serializing_if = "is_default")]
-    pub remove: Vec<String>,
+    pub remove: ThinVec<String>,
 }
 
 /// A header to set or add that Envoy accepts.

@@ -23,7 +23,10 @@ pub(super) fn add_nested<A: Clone + Ord, B: Clone + Ord>(
     inner: &B,
     change: i64,
 ) {
-    let counts = all.entry(outer.clone()).or_default();
+    let counts = match all.get_mut(outer) {
+        Some(counts) => counts,
+        None => all.entry(outer.clone()).or_default(),
+    };
     add(counts, inner, change);
     if counts.is_empty() {
         all.remove(outer);

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::{self as ir, ResourceRef};
-use torii_resource::ResourceKey;
+use torii_resource::{Interner, ResourceKey};
 
 use crate::index::counts::{self, Counts};
 use crate::index::mesh::SidecarInputs;
 use crate::index::{Index, UnmatchedReference};
 use crate::model::ProxyId;
 use crate::view::GatewayGroupView;
-use gateway::GatewaySources;
+use gateway::{GatewaySources, RouteKey};
 
 /// The mesh and the name of a gateway group.
 type GroupKey = (Arc<str>, Arc<str>);
@@ -30,7 +30,8 @@ pub struct PolicyUsage {
     distinct: Counts<Policies>,
     sidecar_counts: Counts<ResourceKey>,
     /// The routes of all groups by policy.
-    routes: BTreeMap<ResourceKey, Counts<Arc<ResourceRef>>>,
+    routes: BTreeMap<ResourceKey, Counts<RouteKey>>,
+    route_keys: Interner<ResourceRef>,
     unmatched: Vec<UnmatchedReference>,
     is_changed: bool,
 }
@@ -186,12 +187,14 @@ impl PolicyUsage {
         let Some(group) = self.groups.get_mut(key) else {
             return;
         };
-        for ((policy, route), change) in group.sources.update(gateway) {
+        for (policy, changes) in group.sources.update(gateway, &mut self.route_keys) {
             let policy = policy.key();
             self.is_changed = true;
-            counts::add(&mut group.in_ir, &policy, change);
-            if let Some(route) = route {
-                counts::add_nested(&mut self.routes, &policy, &route, change);
+            counts::add(&mut group.in_ir, &policy, changes.values().sum());
+            for (route, change) in changes {
+                if let Some(route) = route {
+                    counts::add_nested(&mut self.routes, &policy, &route, change);
+                }
             }
         }
     }

@@ -107,9 +107,9 @@ fn cluster_specifier(
             name: backend.target.cluster().to_owned(),
             weight: wire::uint32(weight),
             request_headers_to_add: header::options(&edits.request.values),
-            request_headers_to_remove: edits.request.remove.clone(),
+            request_headers_to_remove: edits.request.remove.to_vec(),
             response_headers_to_add: header::options(&edits.response.values),
-            response_headers_to_remove: edits.response.remove.clone(),
+            response_headers_to_remove: edits.response.remove.to_vec(),
             ..ClusterWeight::default()
         }
     });

@@ -90,7 +90,7 @@ pub(super) fn encode_host_head(
         request_headers_to_add: header::options(&host.request.values),
         require_tls: require_tls as i32,
         response_headers_to_add: header::options(&host.response.values),
-        response_headers_to_remove: host.response.remove.clone(),
+        response_headers_to_remove: host.response.remove.to_vec(),
         retry_policy: retry.cloned(),
         request_body_buffer_limit: Some(UInt64Value {
             value: MAX_BUFFERED_BODY_BYTES,
@@ -162,9 +162,9 @@ pub(crate) fn without_match(
 ) -> Route {
     let mut message = Route {
         request_headers_to_add: header::options(&rule.request.values),
-        request_headers_to_remove: rule.request.remove.clone(),
+        request_headers_to_remove: rule.request.remove.to_vec(),
         response_headers_to_add: header::options(&rule.response.values),
-        response_headers_to_remove: rule.response.remove.clone(),
+        response_headers_to_remove: rule.response.remove.to_vec(),
         ..Route::default()
     };
     match &rule.action {

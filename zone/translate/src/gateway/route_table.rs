@@ -91,7 +91,7 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
         allowed_clients: cross_mesh::allowed_clients(context.view, listener),
         response: ir::HeaderEdits {
             values: hsts.into_iter().filter(|_| context.secure).collect(),
-            remove: Vec::new(),
+            ..ir::HeaderEdits::default()
         },
         common_retry: policies::common_retry(&listener.policies, zone_failover).map(Arc::new),
         fallback: Some(Fallback::NotFound),

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use by_address::ByAddress;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
@@ -12,28 +13,34 @@ use torii_resource::{Interner, registry};
 
 use crate::index::counts::{self, Counts};
 
-/// Changes in how often the IR names a policy for a route resource, or for no route.
-type Changes = Counts<(ResourceRef, Option<Arc<ResourceRef>>)>;
+/// An interned route resource. It is a key for each of its clusters and policies, and comparing names
+/// would take most of the time. Only the number of these keys is used, never their order.
+pub(super) type RouteKey = ByAddress<Arc<ResourceRef>>;
+/// For each policy, the changes in how often the IR names it for a route resource, or for no route.
+type Changes = BTreeMap<ResourceRef, Counts<Option<RouteKey>>>;
 type Policies = BTreeSet<ResourceRef>;
 
 /// The last version of a gateway's IR.
 #[derive(Debug, Default)]
 pub(super) struct GatewaySources {
     last: ir::Gateway,
-    routes_by_cluster: BTreeMap<Arc<str>, Counts<Arc<ResourceRef>>>,
-    /// A route is counted for each of its clusters and policies.
-    routes: Interner<ResourceRef>,
+    routes_by_cluster: BTreeMap<Arc<str>, Counts<RouteKey>>,
 }
 
 impl GatewaySources {
-    /// Replaces the IR, and returns the difference.
-    pub(super) fn update(&mut self, new: &ir::Gateway) -> Changes {
+    /// Replaces the IR, and returns the difference. All gateways must share `routes`.
+    pub(super) fn update(
+        &mut self,
+        new: &ir::Gateway,
+        routes: &mut Interner<ResourceRef>,
+    ) -> Changes {
         let old = std::mem::replace(&mut self.last, new.clone());
         // Routes are counted with the old clusters. The changed clusters then correct all their routes.
         let mut counter = Counter {
             old: &old,
             routes_by_cluster: &mut self.routes_by_cluster,
-            routes: &mut self.routes,
+            routes,
+            by_cluster: BTreeMap::new(),
             changes: Changes::new(),
         };
         let tables: BTreeSet<_> = old
@@ -64,11 +71,7 @@ impl GatewaySources {
             for policy in before.symmetric_difference(&after) {
                 let sign: i64 = if after.contains(policy) { 1 } else { -1 };
                 for (route, count) in self.routes_by_cluster.get(&name).into_iter().flatten() {
-                    counts::add(
-                        &mut changes,
-                        &(policy.clone(), Some(route.clone())),
-                        sign * count,
-                    );
+                    counts::add_nested(&mut changes, policy, &Some(route.clone()), sign * count);
                 }
             }
         }
@@ -78,8 +81,10 @@ impl GatewaySources {
 
 struct Counter<'a> {
     old: &'a ir::Gateway,
-    routes_by_cluster: &'a mut BTreeMap<Arc<str>, Counts<Arc<ResourceRef>>>,
+    routes_by_cluster: &'a mut BTreeMap<Arc<str>, Counts<RouteKey>>,
     routes: &'a mut Interner<ResourceRef>,
+    /// The policies of the old clusters that have been looked up.
+    by_cluster: BTreeMap<Arc<str>, Arc<Policies>>,
     changes: Changes,
 }
 
@@ -111,12 +116,16 @@ impl Counter<'_> {
             let routes = &mut by_host_policies.entry(of_host).or_default()[usize::from(change > 0)];
             routes.extend(host.routes.iter().map(Arc::as_ref));
         }
+        let mut by_traffic = BTreeMap::new();
         for (of_host, routes) in &by_host_policies {
             for (route, change) in unshared(routes) {
-                let resource = &self.routes.intern(route.id.resource.clone());
+                let resource = &ByAddress(self.routes.intern(route.id.resource.clone()));
                 self.count(of_host, Some(resource), change);
                 if let ir::Action::Forward(forward) = &route.rule.action {
-                    self.count(&traffic_policies(&forward.traffic), Some(resource), change);
+                    let of_traffic = by_traffic
+                        .entry(Arc::as_ptr(&forward.traffic))
+                        .or_insert_with(|| traffic_policies(&forward.traffic));
+                    self.count(of_traffic, Some(resource), change);
                     let mirrors = forward.mirrors.iter().map(|mirror| &mirror.target);
                     for target in forward
                         .backends
@@ -159,22 +168,25 @@ impl Counter<'_> {
         let of_chain = policies(sources);
         self.count(&of_chain, None, change);
         for backend in backends {
-            let route = self.routes.intern(backend.source.resource.clone());
+            let route = ByAddress(self.routes.intern(backend.source.resource.clone()));
             self.count(&of_chain, Some(&route), change);
             self.target(&backend.target, &route, change);
         }
     }
 
-    fn target(&mut self, target: &ir::Target, route: &Arc<ResourceRef>, change: i64) {
+    fn target(&mut self, target: &ir::Target, route: &RouteKey, change: i64) {
         if let Some(cluster) = target.valid_cluster() {
             counts::add_nested(self.routes_by_cluster, cluster, route, change);
-            self.count(&cluster_policies(self.old, cluster), Some(route), change);
+            let policies = self.by_cluster.entry(cluster.clone());
+            let policies = policies.or_insert_with(|| cluster_policies(self.old, cluster).into());
+            let policies = Arc::clone(policies);
+            self.count(&policies, Some(route), change);
         }
     }
 
-    fn count(&mut self, policies: &Policies, route: Option<&Arc<ResourceRef>>, change: i64) {
+    fn count(&mut self, policies: &Policies, route: Option<&RouteKey>, change: i64) {
         for policy in policies {
-            counts::add(&mut self.changes, &(policy.clone(), route.cloned()), change);
+            counts::add_nested(&mut self.changes, policy, &route.cloned(), change);
         }
     }
 }

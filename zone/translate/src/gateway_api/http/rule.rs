@@ -181,12 +181,12 @@ fn followed_by(first: &HeaderEdits, second: &HeaderEdits) -> HeaderEdits {
         let mut replaced = replaced.clone();
         !replaced.any(|name| name.eq_ignore_ascii_case(edit.name()))
     });
-    let mut values: Vec<_> = kept.chain(&second.values).cloned().collect();
-    values.shrink_to_fit();
-    HeaderEdits {
-        values,
-        remove: [&first.remove[..], &second.remove].concat(),
-    }
+    let mut edits = HeaderEdits {
+        values: kept.chain(&second.values).cloned().collect(),
+        remove: first.remove.iter().chain(&second.remove).cloned().collect(),
+    };
+    edits.values.shrink_to_fit();
+    edits
 }
 
 /// Sorts backends by cluster, and sums the weights of those that do the same.
