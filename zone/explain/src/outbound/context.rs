@@ -6,9 +6,10 @@ use std::sync::Arc;
 use torii_api_types::explain::{CrossMeshTrace, OutboundQuery};
 use torii_index::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
 use torii_resource::hostname::{covers, normalize, specificity};
-use torii_resource::kinds::TrafficPermission;
+use torii_resource::kinds::{TrafficPermission, ZoneEgress, ZoneIngress};
 use torii_resource::policy::AnyPolicy;
 use torii_resource::tags::{ANY, SERVICE, Tags, ZONE};
+use torii_resource::{Kind as _, ResourceKey};
 
 /// Error returned when an [`OutboundQuery`] does not refer to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,6 +17,11 @@ pub enum OutboundQueryError {
     /// The proxy is a builtin gateway.
     #[error("{0} is a builtin gateway, not a sidecar; use --proxy {0}")]
     Gateway(ProxyId),
+    /// The proxy is a zone ingress or egress, where no request starts.
+    #[error(
+        "{0} only forwards the connections of other proxies: explain the request from its client, or list this proxy's routes with `torii translate -f FILE --ir --proxy {0}`"
+    )]
+    ZoneProxy(ProxyId),
     /// The proxy does not exist.
     #[error("Dataplane {0} not found. Run `torii get dataplanes` to list Dataplanes")]
     NotFound(ProxyId),
@@ -49,9 +55,14 @@ impl OutboundContext {
             name: query.proxy.clone(),
         };
         let Some(view) = index.sidecar(&id) else {
-            return Err(match index.view(&id) {
-                Some(_) => OutboundQueryError::Gateway(id),
-                None => OutboundQueryError::NotFound(id),
+            let zone_proxy = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name]
+                .into_iter()
+                .filter_map(|kind| ProxyId::from_key(&ResourceKey::new(kind, "", &id.name)))
+                .find(|own| index.ingress(own).is_some() || index.egress(own).is_some());
+            return Err(match (index.view(&id), zone_proxy) {
+                (Some(_), _) => OutboundQueryError::Gateway(id),
+                (None, Some(own)) => OutboundQueryError::ZoneProxy(own),
+                (None, None) => OutboundQueryError::NotFound(id),
             });
         };
         let meshes = view.outbound.iter().flat_map(|view| view.cross_mesh.keys());

@@ -225,6 +225,20 @@ fn query_rejects_gateway_and_unknown_proxy() {
 }
 
 #[test]
+fn query_from_a_zone_proxy_names_the_alternatives() {
+    for kind in ["ZoneIngress", "ZoneEgress"] {
+        let proxy =
+            format!("{{type: {kind}, name: own, networking: {{address: 10.0.0.9, port: 10001}}}}");
+        let context = OutboundContext::new(&index(&[&proxy]), &build_query("own", "http://a"));
+        let error = context.unwrap_err().to_string();
+        assert!(
+            error.ends_with(&format!("--ir --proxy {kind}/own`")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn failing_endpoints_and_sidecar_are_not_served() {
     let query = build_query("web", "http://my_backend.mesh");
     let context = OutboundContext::new(&index(&[]), &query).unwrap();
