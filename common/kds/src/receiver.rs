@@ -148,6 +148,18 @@ pub struct Transaction {
     pub rejected: Vec<InvalidResource>,
 }
 
+impl Transaction {
+    /// Plants a bug for tests: drops a removal of a stream's first responses, if there is one and
+    /// `is_enabled` then returns true.
+    pub fn skip_removal_if(&mut self, is_enabled: impl FnOnce() -> bool) {
+        let mut changes = self.types.values_mut();
+        let found = changes.find(|change| change.full && !change.removals.is_empty());
+        if let Some(change) = found.filter(|_| is_enabled()) {
+            change.removals.pop_first();
+        }
+    }
+}
+
 /// A resource that could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{type_name} {}: {reason}", key.as_ref().map_or_else(|| "(unknown name)".to_owned(), ToString::to_string))]

@@ -18,6 +18,7 @@ use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Kind as _, KindName};
 use torii_runtime::rejection_log::untrusted_message;
+use torii_store::sim::failpoint;
 
 use super::authn::AuthenticatedZone;
 use super::ingest::ZoneResources;
@@ -168,8 +169,9 @@ async fn commit_transaction(
     client: &AuthenticatedZone,
     origin: &SyncOrigin,
     check: Option<&(u64, Mutex<StoreCheck>)>,
-    transaction: Transaction,
+    mut transaction: Transaction,
 ) -> Result<(), String> {
+    transaction.skip_removal_if(|| failpoint::is_enabled(failpoint::SKIPPED_DELETION));
     if let Some(reason) = client.name_conflict(&zones.shared) {
         return Err(reason);
     }

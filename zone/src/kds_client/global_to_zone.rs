@@ -62,10 +62,7 @@ pub(super) async fn run(
     let responses = Box::pin(open_responses(channel, request));
     let check = Arc::new(Mutex::new(StoreCheck::new(seed)));
     let store = |mut transaction: Transaction| {
-        if failpoint::is_enabled(failpoint::SKIPPED_DELETION) {
-            let mut first_responses = transaction.types.values_mut().filter(|change| change.full);
-            first_responses.find_map(|change| change.removals.pop_first());
-        }
+        transaction.skip_removal_if(|| failpoint::is_enabled(failpoint::SKIPPED_DELETION));
         // Spawn a task, so that the write completes even if the stream is dropped.
         let persist = ingest::persist(kds.clone(), transaction, Arc::clone(&check));
         let persist = kds.persist_tasks.spawn(persist);

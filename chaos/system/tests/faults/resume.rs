@@ -1,7 +1,7 @@
 //! Tests that real zones resume KDS and their proxies' streams, and that the periodic digest finds
 //! a planted bug.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use serde_json::json;
 use torii_local::{LocalDeployment, Server, route_with_header, wait_until};
@@ -216,17 +216,41 @@ async fn digest_finds_and_repairs_a_skipped_deletion() {
         mismatches.len() == 1 && mismatches[0].contains("route-7"),
         "{mismatches:#?}"
     );
-    let url = format!(
-        "http://{}:5680/metrics",
-        deployment.layout().zone_address(0)
-    );
-    let metrics = deployment.probe().get(&url, None).await.unwrap().body;
-    let mut counters = metrics
-        .lines()
-        .filter(|line| line.starts_with("torii_zone_global_digest_mismatches_total"));
+    let counted = counted_mismatches(&deployment, deployment.layout().zone_address(0)).await;
     assert!(
-        counters.any(|line| line.contains("MeshGatewayRoute") && line.ends_with(" 1")),
-        "{metrics}"
+        counted.starts_with("torii_zone_global_") && counted.ends_with("\"MeshGatewayRoute\"} 1"),
+        "{counted}"
+    );
+
+    // The same in the other direction.
+    let global = deployment.global(0).unwrap();
+    global.stop().await;
+    deployment
+        .torii_in(ZONE, &["delete", "dataplane", "own-1"], "")
+        .await
+        .unwrap();
+    global.set_variable("FAILPOINTS", Some(&failpoints));
+    global.start().await.unwrap();
+    wait_until_equal(&deployment, "dataplanes", 2).await;
+    let mismatches = digest_mismatches([global].into_iter());
+    assert!(
+        mismatches.len() == 1 && mismatches[0].contains("own-1"),
+        "{mismatches:#?}"
+    );
+    let counted = counted_mismatches(&deployment, deployment.layout().node_address(0)).await;
+    assert!(
+        counted.starts_with("torii_kds_") && counted.ends_with("\"Dataplane\"} 1"),
+        "{counted}"
     );
     deployment.stop().await;
+}
+
+/// Returns the lines of a control plane's metrics that count digest mismatches, except zeros.
+async fn counted_mismatches(deployment: &LocalDeployment, address: Ipv4Addr) -> String {
+    let url = format!("http://{address}:5680/metrics");
+    let metrics = deployment.probe().get(&url, None).await.unwrap().body;
+    let counters = metrics.lines().filter(|line| {
+        line.starts_with("torii_") && line.contains("digest_mismatches") && !line.ends_with(" 0")
+    });
+    Vec::from_iter(counters).join("\n")
 }

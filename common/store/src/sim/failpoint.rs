@@ -13,7 +13,7 @@ use std::time::Duration;
 /// is, and zones accept that state.
 pub const LAGGING_REPLICA: &str = "kds-from-a-lagging-replica";
 
-/// Injected bug: a zone skips one deletion in the first transaction of a stream.
+/// Injected bug: a control plane skips one deletion in the first transaction of a stream.
 pub const SKIPPED_DELETION: &str = "kds-skips-a-deletion";
 
 /// Returns whether a test has injected the known bug `bug` into this process.
