@@ -1,5 +1,6 @@
 //! The CLI rejects invalid input with the resource, field and reason, and stores none of it.
 
+use http::{StatusCode, Version};
 use torii_local::LocalDeployment;
 
 use crate::wait_status::expect_exit_code;
@@ -78,5 +79,34 @@ async fn failed_write_exits_with_1_despite_wait() {
     deployment.global(0).unwrap().stop().await;
     let valid = gateway_with("{port: 1, protocol: HTTP}");
     expect_exit_code(1, deployment.torii(&apply, &valid).await);
+    deployment.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_upload_without_a_valid_token_gets_its_401() {
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
+        .await
+        .unwrap();
+    let layout = deployment.layout();
+    let ca = std::fs::read_to_string(layout.global_ca()).unwrap();
+    let url = format!("https://{}:5682/torii/resources", layout.node_address(0));
+    let body = bytes::Bytes::from(vec![b'#'; 12 << 20]);
+    for (protocol, version) in [("http/1.1", Version::HTTP_11), ("h2", Version::HTTP_2)] {
+        for token in [None, Some("invalid")] {
+            let mut tls = torii_client::tls_config(&ca).unwrap();
+            tls.alpn_protocols = vec![protocol.into()];
+            let client = reqwest::Client::builder().tls_backend_preconfigured(tls);
+            let mut request = client.no_proxy().build().unwrap().put(&url);
+            if let Some(token) = token {
+                request = request.bearer_auth(token);
+            }
+            let response = request.body(body.clone()).send().await.unwrap();
+            assert_eq!(
+                (response.status(), response.version()),
+                (StatusCode::UNAUTHORIZED, version)
+            );
+            assert!(response.text().await.unwrap().contains("token"));
+        }
+    }
     deployment.stop().await;
 }
