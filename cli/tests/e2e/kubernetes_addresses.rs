@@ -123,8 +123,28 @@ async fn run_in_namespace() {
     let hostnames = deployment.torii(&["get", "hostnames"], "").await.unwrap();
     assert!(hostnames.contains("shop.sales.svc.80.mesh"), "{hostnames}");
 
+    // Pods share a route configuration, which must outlive each of them.
+    for number in 4..7 {
+        let (document, name) = (pod(number, false), format!("shop-{number}.sales"));
+        for (arguments, input) in [
+            (["apply", "-f", "-"], &*document),
+            (["delete", "dataplane", &name], ""),
+        ] {
+            deployment.torii_in(ZONE, &arguments, input).await.unwrap();
+            for (address, expected) in [("10.244.0.2", "ready-pod"), ("10.244.0.3", "starting-pod")]
+            {
+                let response = curl(&format!("http://{address}:8080/"));
+                assert!(response.contains(expected), "{arguments:?}: {response}");
+            }
+        }
+    }
+    drop(proxies.pop());
+    let deleted = deployment.torii_in(ZONE, &["delete", "dataplane", "shop-3.sales"], "");
+    deleted.await.unwrap();
+
     deployment.apply(ROUTE).await.unwrap();
     wait_for_response("10.96.0.3", "external-host").await;
+    wait_for_response("10.244.0.2:8080", "external-host").await;
     drop(proxies);
     deployment.stop().await;
 }
