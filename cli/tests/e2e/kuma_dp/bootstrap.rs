@@ -17,7 +17,7 @@ use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
-const INTENTIONAL_DIFFERENCES: [(&str, &str); 9] = [
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 10] = [
     (
         "dynamicResources.adsConfig.grpcServices.0.envoyGrpc.retryPolicy",
         "proxies reconnect within seconds after a zone restarts",
@@ -30,6 +30,10 @@ const INTENTIONAL_DIFFERENCES: [(&str, &str); 9] = [
     (
         "clusterManager",
         "load reports are used to detect unhealthy endpoints",
+    ),
+    (
+        "inlineHeaders",
+        "the header of unsent requests is looked up in every response",
     ),
     (
         "deferredStatOptions",

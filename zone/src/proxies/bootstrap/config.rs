@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use torii_ads::access_log_path;
 use torii_ir::Retry;
+use torii_render::unsent;
 
 use super::request::BootstrapRequest;
 use super::stats_tags;
@@ -95,6 +96,9 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
                 "grpcServices": [ads_service(&request.dataplane_token)],
             },
         },
+        // Every response is searched for this header. Unless it is inline, Envoy first builds a hash map
+        // of all headers.
+        "inlineHeaders": [{ "inlineHeaderName": unsent::HEADER, "inlineHeaderType": "RESPONSE_HEADER" }],
         "staticResources": {
             "secrets": [validation_context(settings)],
             "clusters": [access_log_sink(request), ads_cluster(settings)],
