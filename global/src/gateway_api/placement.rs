@@ -158,10 +158,9 @@ impl GatewayPlacement {
                 let users = self.secrets.get(&name).into_iter().flatten();
                 users.filter_map(|user| self.gateways.get(user)).collect()
             }
-            kind if kind == "ListenerSet" || kind.ends_with("Route") => parent_refs(resource)
-                .iter()
-                .filter_map(|parent| Some(self.parent(parent, &name.namespace)?.1))
-                .collect(),
+            kind if has_parents(kind) => {
+                self.zones_of_parents(&parent_refs(resource), &name.namespace)
+            }
             kind if EDGE_KINDS.contains(&kind)
                 || ["ACMEStatus", "ConfigMapData", "OpaqueSecret"].contains(&kind) =>
             {
@@ -175,11 +174,28 @@ impl GatewayPlacement {
         }
     }
 
+    /// Like [`Self::zones_of`], for an object in `namespace` whose [`parent_refs`] are known.
+    pub(super) fn zones_of_parents(
+        &self,
+        parents: &[ParentRef],
+        namespace: &str,
+    ) -> Vec<&GatewayZones> {
+        let gateways = parents
+            .iter()
+            .filter_map(|parent| self.parent(parent, namespace));
+        gateways.map(|(_, zones)| zones).collect()
+    }
+
     /// Returns whether `zone` receives a resource of a Gateway API kind.
     pub(crate) fn includes(&self, zone: &str, resource: &Resource) -> bool {
         let gateways = self.zones_of(resource);
         gateways.iter().any(|zones| zones.contains(zone))
     }
+}
+
+/// Returns whether the objects of a kind go with their parents.
+pub(super) fn has_parents(kind: &str) -> bool {
+    kind == "ListenerSet" || kind.ends_with("Route")
 }
 
 /// Returns the parents of a route or ListenerSet.

@@ -18,7 +18,7 @@ use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
 use torii_resource::{Interner, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
-use super::placement::{GatewayPlacement, GatewayZones, parent_refs};
+use super::placement::{GatewayPlacement, GatewayZones, has_parents, parent_refs};
 use super::sum::{self, Freshness, ZoneAnswer};
 
 const NO_PARENT: &str = "no parent is a Gateway of the global control plane, so no zone receives it. Apply the Gateway there, or correct the reference";
@@ -180,7 +180,7 @@ impl Summary {
             self.statuses.remove(&id);
             return;
         };
-        let gateways = self.placement.zones_of(&object.resource);
+        let gateways = self.zones_of(&id, object);
         let answers = self.answers(&id, object, &gateways);
         let is_behind = answers
             .iter()
@@ -196,6 +196,16 @@ impl Summary {
         }
         if is_behind {
             self.behind.insert(id);
+        }
+    }
+
+    /// Returns the zones of each Gateway that an object goes with, without decoding its parents again.
+    fn zones_of(&self, id: &ApiObjectId, object: &Object) -> Vec<&GatewayZones> {
+        if has_parents(&id.kind) {
+            self.placement
+                .zones_of_parents(&object.parents, &id.name.namespace)
+        } else {
+            self.placement.zones_of(&object.resource)
         }
     }
 
@@ -304,9 +314,8 @@ impl Summary {
 
     /// Returns whether the object is a route or ListenerSet without a Gateway on this control plane.
     fn is_orphan(&self, id: &ApiObjectId, object: &Object) -> bool {
-        let needs_parent = id.is_route() || &*id.kind == "ListenerSet";
         let exists = |parent| self.placement.parent(parent, &id.name.namespace).is_some();
-        needs_parent && !object.parents.iter().any(exists)
+        has_parents(&id.kind) && !object.parents.iter().any(exists)
     }
 
     /// Returns the status of each parent of a route that this control plane has. If it has none,

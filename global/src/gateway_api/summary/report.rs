@@ -23,7 +23,7 @@ impl Summary {
         let Some(object) = self.objects.get(id) else {
             return;
         };
-        let zones = self.placement.zones_of(&object.resource);
+        let zones = self.zones_of(id, object);
         let answers = self.answers(id, object, &zones);
         let mut problems = self.parent_problems(id, object);
         if id.is_edge() {
