@@ -237,7 +237,8 @@ async fn apply_and_restart(binary: &Path, routes: usize) -> Fallible<Figures> {
     site.wait_for_status().await?;
     site.wait_until_idle().await?;
     let full = site.memory_mib().await?;
-    let growth_mib = (full[0] - empty[0]).max(full[1] - empty[1]);
+    let [global_kib, zone_kib] =
+        [0, 1].map(|own| (full[own] - empty[own]) * 1024.0 / routes as f64);
 
     site.zone()?.restart().await?;
     // Only the restarted zone can confirm this write, which changes nothing for the gateway.
@@ -248,7 +249,9 @@ async fn apply_and_restart(binary: &Path, routes: usize) -> Fallible<Figures> {
     site.local.stop().await;
     Ok(vec![
         ("bulk_apply_s", bulk_apply.as_secs_f64()),
-        ("route_memory_kib", growth_mib * 1024.0 / routes as f64),
+        ("route_memory_kib", global_kib.max(zone_kib)),
+        ("global_route_memory_kib", global_kib),
+        ("zone_route_memory_kib", zone_kib),
         ("zone_restart_cpu_s", cpu.as_secs_f64()),
     ])
 }
