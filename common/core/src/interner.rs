@@ -2,14 +2,20 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::hash::Hash;
 use std::sync::Arc;
+
+#[expect(
+    clippy::disallowed_types,
+    reason = "the order of the values has no effect"
+)]
+type Values<T> = std::collections::HashSet<Arc<T>>;
 
 /// Returns the same `Arc` for equal values. It forgets the values that nobody else holds whenever it
 /// has doubled in size, so the cost is constant for each value.
 #[derive(Debug)]
 pub struct Interner<T: ?Sized> {
-    values: BTreeSet<Arc<T>>,
+    values: Values<T>,
     /// The number of values that were in use at the last check.
     used: usize,
 }
@@ -17,7 +23,7 @@ pub struct Interner<T: ?Sized> {
 impl<T: ?Sized> Default for Interner<T> {
     fn default() -> Self {
         Self {
-            values: BTreeSet::new(),
+            values: Values::default(),
             used: 0,
         }
     }
@@ -30,7 +36,7 @@ impl<T: ?Sized> Clone for Interner<T> {
     }
 }
 
-impl<T: ?Sized + Ord> Interner<T> {
+impl<T: ?Sized + Eq + Hash> Interner<T> {
     /// Returns the shared copy of a value. Allocates only if the value is new.
     pub fn intern(&mut self, value: impl Borrow<T> + Into<Arc<T>>) -> Arc<T> {
         if let Some(shared) = self.values.get(value.borrow()) {
@@ -40,6 +46,7 @@ impl<T: ?Sized + Ord> Interner<T> {
         if self.values.len() > 2 * self.used {
             self.values.retain(|own| Arc::strong_count(own) > 1);
             self.used = self.values.len();
+            self.values.shrink_to(2 * self.used);
         }
         self.values.insert(Arc::clone(&value));
         value

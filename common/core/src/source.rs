@@ -10,7 +10,7 @@ use serde::{Serialize, Serializer};
 use crate::{Kind, ResourceKey, cmp_text};
 
 /// Identifies a resource. Unlike [`ResourceKey`], it is cloned without allocating.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ResourceRef {
     /// Name of the kind, such as `MeshGatewayRoute`.
     pub kind: &'static str,

@@ -166,6 +166,7 @@ pub struct RouteGroupKind {
     Eq,
     PartialOrd,
     Ord,
+    Hash,
     Serialize,
     Deserialize,
     JsonSchema,

@@ -29,7 +29,7 @@ pub mod label {
 }
 
 /// The namespace and name of a Kubernetes object. Displayed as `NAMESPACE/NAME`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NamespacedName {
     /// Empty for a cluster-scoped object.
     pub namespace: Arc<str>,

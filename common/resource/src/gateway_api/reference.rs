@@ -38,6 +38,7 @@ pub struct ObjectRef {
     Eq,
     PartialOrd,
     Ord,
+    Hash,
     Serialize,
     Deserialize,
     JsonSchema,

@@ -37,7 +37,7 @@ pub fn mesh_gateways(mesh: &str) -> String {
 
 /// The status of an object of any kind. Fields that its kind does not have are empty.
 #[derive(
-    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
 )]
 #[serde(default, rename_all = "camelCase")]
 pub struct ObjectStatus {
@@ -62,7 +62,7 @@ pub struct ObjectStatus {
 }
 
 /// The status of one listener.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerStatus {
     /// Name of the listener.
@@ -76,7 +76,7 @@ pub struct ListenerStatus {
 }
 
 /// The status of a route or policy with respect to one parent.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ParentStatus {
     /// The reference as a route has it, or the Gateway that uses a policy.
@@ -89,7 +89,7 @@ pub struct ParentStatus {
 }
 
 /// A Kubernetes condition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 pub struct ApiCondition {
     /// For example [`ACCEPTED`].
     pub r#type: String,
@@ -105,7 +105,9 @@ pub struct ApiCondition {
 }
 
 /// Whether a condition holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema,
+)]
 pub enum ApiConditionStatus {
     /// It holds.
     True,

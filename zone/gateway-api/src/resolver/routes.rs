@@ -31,7 +31,7 @@ pub(super) struct AttachedRoute {
 }
 
 /// Where a route is attached.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct RouteAttachment {
     is_accepted: bool,
     /// Each with whether it passes TLS through.
