@@ -22,7 +22,7 @@ pub struct CompactMap(
 impl CompactMap {
     /// Builds a map from entries that are sorted and have unique keys.
     fn from_sorted<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut encoded = String::new();
+        let mut encoded = String::with_capacity(256);
         for text in entries.into_iter().flat_map(|(key, value)| [key, value]) {
             // Writing to a `String` cannot fail.
             let _ = write!(encoded, "{}:{text}", text.len());

@@ -25,11 +25,12 @@ impl Digest {
 
     /// Hashes the user-supplied content of a resource: its labels and spec.
     pub fn from_content(resource: &Resource) -> Self {
-        let labels = resource.labels.iter().flat_map(|(key, value)| {
+        let mut labels = Vec::with_capacity(256);
+        for text in resource.labels.iter().flat_map(<[&str; 2]>::from) {
             // The length prefix keeps adjacent strings unambiguous.
-            [key, value].map(|text| [&text.len().to_le_bytes(), text.as_bytes()].concat())
-        });
-        let labels: Vec<u8> = labels.flatten().collect();
+            labels.extend_from_slice(&text.len().to_le_bytes());
+            labels.extend_from_slice(text.as_bytes());
+        }
         let length = labels.len().to_le_bytes();
         Self::from_parts(&[&length, &labels, &resource.spec])
     }
