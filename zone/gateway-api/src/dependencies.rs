@@ -1,13 +1,15 @@
 //! Records what each result was computed from, so that a change recomputes only those results.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use by_address::ByAddress;
 
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
 
 use crate::MeshBackend;
-use crate::multimap::MultiMap;
 
 /// An input of the resolver, whether or not it exists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,8 +40,9 @@ pub(crate) enum ResolverInput {
 #[derive(Clone, Debug)]
 pub(crate) struct InputIndex<K> {
     inputs: BTreeMap<Arc<K>, Box<[Arc<ResolverInput>]>>,
-    /// All readers of an input share one copy of it.
-    readers: MultiMap<Arc<ResolverInput>, Arc<K>>,
+    /// All readers of an input share one copy of it. An input can have many readers, so each is
+    /// identified by the address of its key in `inputs`. No set is empty.
+    readers: BTreeMap<Arc<ResolverInput>, BTreeSet<ByAddress<Arc<K>>>>,
     pub(crate) dirty: BTreeSet<K>,
 }
 
@@ -47,7 +50,7 @@ impl<K> Default for InputIndex<K> {
     fn default() -> Self {
         Self {
             inputs: BTreeMap::new(),
-            readers: MultiMap::default(),
+            readers: BTreeMap::new(),
             dirty: BTreeSet::new(),
         }
     }
@@ -61,16 +64,22 @@ impl<K: Ord + Clone> InputIndex<K> {
 
     /// Like [`Self::set`], without copying the key.
     pub(crate) fn set_shared(&mut self, key: &Arc<K>, inputs: BTreeSet<ResolverInput>) {
-        for input in self.inputs.remove(key).into_iter().flatten() {
-            self.readers.remove(input, key.clone());
+        if let Some((reader, inputs)) = self.inputs.remove_entry(key) {
+            let reader = ByAddress(reader);
+            for input in inputs {
+                if let Entry::Occupied(mut readers) = self.readers.entry(input)
+                    && readers.get_mut().remove(&reader)
+                    && readers.get().is_empty()
+                {
+                    readers.remove();
+                }
+            }
         }
         let mut shared = Vec::with_capacity(inputs.len());
-        for input in inputs.into_iter().map(Arc::new) {
-            let next = self.readers.iter_from(input.clone()).next();
-            let known = next.map(|(own, _)| own).filter(|own| **own == input);
-            let input = known.cloned().unwrap_or(input);
-            self.readers.insert(input.clone(), key.clone());
-            shared.push(input);
+        for input in inputs {
+            let readers = self.readers.entry(Arc::new(input));
+            shared.push(Arc::clone(readers.key()));
+            readers.or_default().insert(ByAddress(Arc::clone(key)));
         }
         if !shared.is_empty() {
             self.inputs.insert(key.clone(), shared.into());
@@ -79,11 +88,11 @@ impl<K: Ord + Clone> InputIndex<K> {
 
     /// Marks the results that read `input`.
     pub(crate) fn invalidate(&mut self, input: &ResolverInput) {
-        let readers = self.readers.get(&Arc::new(input.clone()));
+        let readers = self.readers.get(input).into_iter().flatten();
         self.dirty.extend(readers.map(|key| K::clone(key)));
     }
 
     pub(crate) fn is_read(&self, input: &ResolverInput) -> bool {
-        self.readers.get(&Arc::new(input.clone())).next().is_some()
+        self.readers.contains_key(input)
     }
 }
