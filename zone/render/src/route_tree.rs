@@ -71,7 +71,7 @@ impl RouteTrees {
 /// Returns whether a route configuration lacks the options that Envoy does not apply to a tree. Only
 /// a ProxyTemplate sets them.
 fn allows_trees(resource: &XdsResource) -> bool {
-    route::decode_config_head(&resource.body).is_some_and(|head| {
+    route::decode_config_options(&resource.body).is_some_and(|head| {
         !head.ignore_path_parameters_in_path_matching
             && !head.validate_clusters.is_some_and(|flag| flag.value)
     })

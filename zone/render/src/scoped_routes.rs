@@ -165,7 +165,7 @@ impl ScopedRouteTables {
     /// Returns whether a route configuration needs a split form. Once it has one, it keeps it for the
     /// connections that drain.
     fn needs_split_form(&self, resource: &XdsResource) -> bool {
-        let head = route::decode_config_head(&resource.body);
+        let head = route::decode_config_options(&resource.body);
         !head.is_some_and(|head| table::is_part(&head))
             && (table::serves_any_host(&resource.name)
                 || self.split_tables.contains_key(resource.name.as_str())

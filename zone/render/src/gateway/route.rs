@@ -27,6 +27,8 @@ use crate::{filter_config, header, slot, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
+/// Field number of `RouteConfiguration.typed_per_filter_config`.
+pub(crate) const FILTER_CONFIG_FIELD: u32 = 16;
 /// Field number of `VirtualHost.routes`.
 pub(crate) const ROUTES: u32 = 3;
 /// Field number of `Route.typed_per_filter_config`.
@@ -58,8 +60,18 @@ pub(super) fn encode_config_head(name: &str, tags: Option<&str>) -> Vec<u8> {
 
 /// Decodes a route configuration without its virtual hosts.
 pub(crate) fn decode_config_head(config: &bytes::Bytes) -> Option<RouteConfiguration> {
+    decode_config_without(config, &[VIRTUAL_HOSTS])
+}
+
+/// Like [`decode_config_head`], but also without the filter configurations, which are most of the head
+/// in the table of one host.
+pub(crate) fn decode_config_options(config: &bytes::Bytes) -> Option<RouteConfiguration> {
+    decode_config_without(config, &[VIRTUAL_HOSTS, FILTER_CONFIG_FIELD])
+}
+
+fn decode_config_without(config: &bytes::Bytes, skipped: &[u32]) -> Option<RouteConfiguration> {
     let mut head = RouteConfiguration::default();
-    for field in wire::fields(config).filter(|field| field.tag != VIRTUAL_HOSTS) {
+    for field in wire::fields(config).filter(|field| !skipped.contains(&field.tag)) {
         head.merge(field.raw).ok()?;
     }
     Some(head)

@@ -19,9 +19,9 @@ use torii_proto::envoy::config::route::v3::RouteConfiguration;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 
 use super::path_index;
-use super::table::{self, FILTER_CONFIG_FIELD, HostFields};
+use super::table::{self, HostFields};
 use crate::filters;
-use crate::gateway::route::{self, ROUTES, VIRTUAL_HOSTS};
+use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 use crate::route_summary::RouteSummary;
 use crate::route_tree::leaves::{self, Leaves, TreeRoute};
@@ -124,7 +124,7 @@ fn split_table(
     limits: PathSplit,
     output: &mut XdsSnapshot,
 ) -> Option<(XdsResource, LargeHosts)> {
-    let config = route::decode_config_head(&original.body)?;
+    let config = route::decode_config_options(&original.body)?;
     if !table::is_part(&config) || config.ignore_path_parameters_in_path_matching {
         return None;
     }

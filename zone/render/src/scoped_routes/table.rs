@@ -18,7 +18,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Struct, Value};
 
 use crate::filters::{self, is_configured_by_routes};
-use crate::gateway::route::{self, ROUTES, VIRTUAL_HOSTS};
+use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::route_summary::RouteSummary;
 use crate::scoped_routes::{
@@ -35,8 +35,6 @@ const MERGE_HOSTS: usize = 25;
 
 /// Field number of `RouteConfiguration.name`.
 const NAME_FIELD: u32 = 1;
-/// Field number of `RouteConfiguration.typed_per_filter_config`.
-pub(super) const FILTER_CONFIG_FIELD: u32 = 16;
 
 /// The result of splitting a route configuration.
 #[derive(Clone, Debug, Default)]
