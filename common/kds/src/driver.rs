@@ -338,15 +338,15 @@ impl Timers {
     }
 
     fn update(&mut self, sender: &Sender) {
-        let is_awaited = |sent: &str| sender.unacknowledged().any(|(_, nonce)| nonce == sent);
-        while let Some((_, oldest, _)) = self.sent.front()
-            && !is_awaited(oldest)
-        {
+        let is_awaited = |(type_name, nonce, _): &(KindName, String, Instant)| {
+            sender.pending_nonce(type_name) == Some(nonce)
+        };
+        while self.sent.front().is_some_and(|oldest| !is_awaited(oldest)) {
             self.sent.pop_front();
         }
         // A peer that withholds one ACK must not make the queue grow with its other requests.
         if self.sent.len() > 2 * sender::MAX_TYPES {
-            self.sent.retain(|(_, nonce, _)| is_awaited(nonce));
+            self.sent.retain(is_awaited);
         }
         let now = Instant::now();
         self.waiting_for_mesh_since = sender

@@ -289,3 +289,23 @@ fn transport_error_hides_library_details() {
     let rejected = CloseReason::Failed(Status::unauthenticated("token expired"));
     assert_eq!(rejected.to_string(), "stream failed: token expired");
 }
+
+#[tokio::test]
+async fn timers_stay_bounded_while_one_ack_is_withheld() {
+    let (mut sender, mut timers) = (sender(false, false), Timers::default());
+    let subscriptions = ["Mesh"]
+        .into_iter()
+        .chain(["Secret"; 4 * sender::MAX_TYPES]);
+    let events = subscriptions.map(|name| kuma::decode_request(subscribe(name)));
+    for event in [loaded(1, &[mesh("a")])].into_iter().chain(events) {
+        for action in sender.handle(event).unwrap() {
+            if let sender::SenderAction::Send(response) = action {
+                timers.record_sent(&response);
+            }
+        }
+        timers.update(&sender);
+        assert!(timers.sent.len() <= 2 * sender::MAX_TYPES);
+    }
+    assert!(timers.sent.len() > 1);
+    assert_eq!(timers.sent[0].0.as_str(), "Mesh");
+}

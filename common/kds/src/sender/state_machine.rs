@@ -156,19 +156,28 @@ impl Sender {
         states.clone().any(TypeState::has_ack_or_nack) && !states.any(TypeState::is_syncing)
     }
 
-    /// Returns the type and nonce of each unacknowledged response. The caller must time them out.
+    /// Returns the type and nonce of each unacknowledged response.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (&str, &str)> {
-        let progress = self
-            .progress
-            .pending
-            .iter()
-            .map(|(nonce, _)| (PROGRESS, nonce.as_str()));
+        let progress = self.pending_nonce(&KindName::new(PROGRESS));
         self.type_states
-            .iter()
-            .filter_map(|((_, name), state)| {
-                Some((name.as_str(), state.pending.as_ref()?.nonce.as_str()))
-            })
-            .chain(progress)
+            .keys()
+            .filter_map(|(_, name)| Some((name.as_str(), self.pending_nonce(name)?)))
+            .chain(progress.map(|nonce| (PROGRESS, nonce)))
+    }
+
+    /// Returns the nonce of a type's unacknowledged response. The caller must time it out.
+    pub(crate) fn pending_nonce(&self, type_name: &KindName) -> Option<&str> {
+        if self.config.torii && type_name.as_str() == PROGRESS {
+            return Some(&self.progress.pending.as_ref()?.0);
+        }
+        Some(
+            &self
+                .type_states
+                .get(&sort_key(type_name))?
+                .pending
+                .as_ref()?
+                .nonce,
+        )
     }
 
     fn load(&mut self, snapshot: FullSnapshot) -> Result<(), SenderError> {
