@@ -22,7 +22,7 @@ use torii_resource::gateway_api::{
 };
 
 pub use problems::{configuration_problems, object_problems, waiting_problem};
-pub use report::{ReportedObjects, next_report, share_statuses, shared_status};
+pub use report::{ReportForm, ReportedObjects, next_report, shared_status};
 
 /// Type of the condition in which a zone says whether its proxies have a usable configuration for a
 /// route or listener. It is evidence for `torii.io/Served`, and clients do not see it.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use torii_api::resources::system_change::{copy, create, remove};
-use torii_api_types::gateway_api::{ApiObjectId, next_report};
+use torii_api_types::gateway_api::{ApiObjectId, ReportForm, next_report};
 use torii_api_types::status::ZoneKind;
 use torii_proto::kuma::system::v1alpha1::{Zone as ZoneSpec, zone};
 use torii_proto::torii::status::v1::ZoneReport;
@@ -92,6 +92,7 @@ impl Fixture {
                 &mut None,
                 &StatusMap::unit(edge(), Arc::new(status)),
                 usize::MAX,
+                ReportForm::Shared,
             )
         });
         let view = self.summed.store.view();

@@ -160,7 +160,32 @@ fn check_proxy(proxy: &mut ProxyReport, latest: Option<u64>, now_unix_ms: u64) -
 
 #[cfg(test)]
 mod tests {
+    use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
+
     use super::*;
+
+    #[test]
+    fn shared_status_counts_for_each_object() {
+        let accepted = [MAX_TOTAL_MIB - 1, MAX_TOTAL_MIB].map(|count| {
+            let objects = (0..count).map(|name| GatewayApiObject {
+                name: name.to_string(),
+                status_number: 1,
+                ..GatewayApiObject::default()
+            });
+            let mut report = ZoneReport {
+                gateway_api: Some(GatewayApiReport {
+                    objects: objects.collect(),
+                    statuses: vec![vec![b' '; 1 << 20]],
+                    ..GatewayApiReport::default()
+                }),
+                ..ZoneReport::default()
+            };
+            ReportChecker::default()
+                .check(&mut report, (1, 1), 0)
+                .is_ok()
+        });
+        assert_eq!(accepted, [true, false]);
+    }
 
     #[test]
     fn partial_reports_cannot_add_up_beyond_limit() {

@@ -8,9 +8,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
-use torii_api_types::gateway_api::{next_report, share_statuses};
+use torii_api_types::gateway_api::{ReportForm, next_report};
 use torii_api_types::status::at_revision;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
@@ -47,7 +48,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
         Err(status) => return status.to_string(),
     };
     liveness.expect_heartbeats(response.metadata().contains_key(header::HEARTBEATS));
-    let shares_statuses = response.metadata().contains_key(header::SHARED_STATUSES);
+    let form = report_form(response.metadata());
     let mut acks = response.into_inner();
     let reading = async {
         loop {
@@ -60,13 +61,22 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     };
     let ended = tokio::select! {
         ended = reading => ended,
-        () = send_reports(kds, queue, shares_statuses) => "status stream closed".to_owned(),
+        () = send_reports(kds, queue, form) => "status stream closed".to_owned(),
     };
     liveness.expect_heartbeats(false);
     ended
 }
 
-async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, shares_statuses: bool) {
+/// An older node would take an object that refers to a shared status for a removed one.
+fn report_form(headers: &MetadataMap) -> ReportForm {
+    if headers.contains_key(header::SHARED_STATUSES) {
+        ReportForm::Shared
+    } else {
+        ReportForm::Inline
+    }
+}
+
+async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: ReportForm) {
     let mut progress = kds.engine.progress();
     let mut engine_status = kds.engine.status();
     let mut proxies = kds.inventory.changes();
@@ -122,10 +132,12 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, shares_s
             base.hostnames = Some((*hostnames).clone());
             sent_hostnames = Some(hostnames);
         }
-        let mut objects = next_report(&mut sent_statuses, &current.statuses, MAX_STATUS_BYTES);
-        if shares_statuses {
-            share_statuses(&mut objects);
-        }
+        let objects = next_report(
+            &mut sent_statuses,
+            &current.statuses,
+            MAX_STATUS_BYTES,
+            form,
+        );
         let is_continued = objects.continued;
         let is_news = objects.full || was_continued || !objects.objects.is_empty();
         base.gateway_api = is_news.then_some(objects);

@@ -10,6 +10,15 @@ use torii_resource::gateway_api::NamespacedName;
 
 use super::{ApiObjectId, StatusMap, changed_entries};
 
+/// Where a report has the statuses of its objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReportForm {
+    /// In each object, which every peer can read.
+    Inline,
+    /// In a list to which the objects refer. This is smaller, because few statuses are distinct.
+    Shared,
+}
+
 /// Returns the report for a peer that has `sent`, or nothing yet, and updates `sent`. Objects that
 /// were written in a zone are left out.
 ///
@@ -19,6 +28,7 @@ pub fn next_report(
     sent: &mut Option<StatusMap>,
     current: &StatusMap,
     max_bytes: usize,
+    form: ReportForm,
 ) -> GatewayApiReport {
     let mut report = GatewayApiReport {
         full: sent.is_none(),
@@ -26,28 +36,36 @@ pub fn next_report(
     };
     let before = sent.take().unwrap_or_default();
     let (mut reported, mut bytes) = (Vec::new(), 0);
-    // Most objects share their status with others.
-    let mut encoded = BTreeMap::new();
+    let mut numbers = BTreeMap::new();
     for (id, status) in changed_entries(&before, current).filter(|(id, _)| id.global) {
         if bytes > max_bytes {
             report.continued = true;
             break;
         }
         reported.push((id, status));
-        let json = status.map(|status| {
-            let encode = || serde_json::to_vec(&**status).unwrap_or_default();
-            let json = encoded.entry(Arc::as_ptr(status)).or_insert_with(encode);
-            json.clone()
-        });
-        let object = GatewayApiObject {
-            kind: id.kind.to_string(),
-            namespace: id.name.namespace.to_string(),
-            name: id.name.name.to_string(),
-            status: json.unwrap_or_default(),
-            status_number: 0,
+        let mut object = GatewayApiObject {
+            kind: String::from(&*id.kind),
+            namespace: String::from(&*id.name.namespace),
+            name: String::from(&*id.name.name),
+            ..GatewayApiObject::default()
         };
+        if let Some(status) = status {
+            let number = *numbers.entry(Arc::as_ptr(status)).or_insert_with(|| {
+                let json = serde_json::to_vec(&**status).unwrap_or_default();
+                bytes += json.len();
+                report.statuses.push(json);
+                report.statuses.len()
+            });
+            match form {
+                ReportForm::Inline => object.status.clone_from(&report.statuses[number - 1]),
+                ReportForm::Shared => object.status_number = u32::try_from(number).unwrap_or(0),
+            }
+        }
         bytes += prost::Message::encoded_len(&object);
         report.objects.push(object);
+    }
+    if form == ReportForm::Inline {
+        report.statuses = Vec::new();
     }
     *sent = Some(if report.continued {
         let mut after = before.clone();
@@ -62,22 +80,6 @@ pub fn next_report(
         current.clone()
     });
     report
-}
-
-/// Lists each distinct status of a report once, and makes the objects refer to it.
-pub fn share_statuses(report: &mut GatewayApiReport) {
-    let mut numbers = BTreeMap::new();
-    for object in report
-        .objects
-        .iter_mut()
-        .filter(|own| !own.status.is_empty())
-    {
-        let number = numbers.entry(std::mem::take(&mut object.status));
-        object.status_number = *number.or_insert_with_key(|status| {
-            report.statuses.push(status.clone());
-            u32::try_from(report.statuses.len()).unwrap_or(u32::MAX)
-        });
-    }
 }
 
 /// Returns the status of `report` that an object refers to, as JSON.
@@ -108,7 +110,11 @@ impl ReportedObjects {
         let (mut names, mut decoded) = (Interner::<str>::default(), BTreeMap::new());
         for mut object in std::mem::take(&mut report.objects) {
             let shared = shared_status(&report, &object);
-            let source = (object.status_number, std::mem::take(&mut object.status));
+            // Each status of the report is decoded once, whatever else its objects contain.
+            let source = match shared {
+                Some(_) => (object.status_number, Vec::new()),
+                None => (0, std::mem::take(&mut object.status)),
+            };
             let id = ApiObjectId {
                 kind: names.intern(object.kind),
                 name: NamespacedName {

@@ -48,14 +48,14 @@ fn reports_in_parts_add_up_to_the_global_objects() {
     let mut current = global.update(id("HTTPRoute", "r1", false), status(9));
     let (mut sent, mut received, mut parts) = (None, ReportedObjects::default(), 0);
     while parts == 0 || received.is_incomplete {
-        received.apply(next_report(&mut sent, &current, 500));
+        received.apply(next_report(&mut sent, &current, 500, ReportForm::Inline));
         parts += 1;
     }
     assert!(parts > 5);
     assert_eq!(received.statuses, global);
 
     current.remove(&id("HTTPRoute", "r1", true));
-    let report = next_report(&mut sent, &current, 500);
+    let report = next_report(&mut sent, &current, 500, ReportForm::Inline);
     assert_eq!((report.full, report.objects.len()), (false, 1));
     received.apply(report);
     assert_eq!(received.statuses.len(), 99);
@@ -64,19 +64,27 @@ fn reports_in_parts_add_up_to_the_global_objects() {
 #[test]
 fn report_with_shared_statuses_is_smaller_and_has_the_same_effect() {
     let (mut sent, mut received) = (None, ReportedObjects::default());
-    let mut current = routes(100).update(id("HTTPRoute", "r1", true), status(2));
-    let mut report = next_report(&mut sent, &current, usize::MAX);
-    let size = prost::Message::encoded_len(&report);
-    share_statuses(&mut report);
+    let common = status(1);
+    let ids = routes(100).into_iter().map(|(id, _)| id);
+    let mut current: StatusMap = ids.map(|id| (id, Arc::clone(&common))).collect();
+    current.insert(id("HTTPRoute", "r1", true), status(2));
+    let inline = next_report(&mut None, &current, usize::MAX, ReportForm::Inline);
+    let size = prost::Message::encoded_len(&inline);
+    let mut report = next_report(&mut sent, &current, usize::MAX, ReportForm::Shared);
     assert_eq!(report.statuses.len(), 2);
     assert!(prost::Message::encoded_len(&report) < size * 2 / 3);
+    // Otherwise a zone could make the receiver keep a copy of a large status for each object.
+    for object in &mut report.objects {
+        object.status = object.name.clone().into();
+    }
     received.apply(report);
     assert_eq!(received.statuses, current);
+    let [first, second] = ["r2", "r3"].map(|name| &received.statuses[&id("HTTPRoute", name, true)]);
+    assert!(Arc::ptr_eq(first, second));
 
     current.remove(&id("HTTPRoute", "r1", true));
     current.insert(id("HTTPRoute", "r2", true), status(3));
-    let mut report = next_report(&mut sent, &current, usize::MAX);
-    share_statuses(&mut report);
+    let mut report = next_report(&mut sent, &current, usize::MAX, ReportForm::Shared);
     received.apply(report.clone());
     assert_eq!(received.statuses, current);
 

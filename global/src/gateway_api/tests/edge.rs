@@ -131,7 +131,12 @@ async fn ancestors_are_summed_and_a_missing_target_is_a_warning() {
             sequence: 1,
             epoch: view.epoch(),
             revision: view.revision().0,
-            gateway_api: Some(next_report(&mut None, &objects, usize::MAX)),
+            gateway_api: Some(next_report(
+                &mut None,
+                &objects,
+                usize::MAX,
+                ReportForm::Shared,
+            )),
             ..ZoneReport::default()
         };
         global.summed.shared.apply_report(zone, report);

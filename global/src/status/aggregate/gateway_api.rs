@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_api_types::gateway_api::{StatusMap, next_report};
+use torii_api_types::gateway_api::{ReportForm, StatusMap, next_report};
 use torii_api_types::status::ZoneKind;
 use torii_proto::torii::status::v1::GatewayApiReport;
 
@@ -69,7 +69,7 @@ impl StatusAggregate {
         let sent = sent.entry(zone.to_owned()).or_default();
         Some(GatewayApiReport {
             continued: objects.is_incomplete,
-            ..next_report(sent, &objects.statuses, usize::MAX)
+            ..next_report(sent, &objects.statuses, usize::MAX, ReportForm::Inline)
         })
     }
 }
