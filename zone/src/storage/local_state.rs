@@ -78,9 +78,9 @@ fn is_from_cluster(resource: &Resource) -> bool {
 
 /// Returns whether a successor of this zone restores the resource from the file or recomputes it.
 pub(crate) fn is_local_state(resource: &Resource) -> bool {
-    let is_local = VipLeases::is_zone_owned(&resource.key)
-        || !is_from_cluster(resource) && is_zone_only_kind(resource.key.kind.as_str());
-    is_local && !replica::is_from_global(resource)
+    !replica::is_from_global(resource)
+        && (VipLeases::is_zone_owned(&resource.key)
+            || !is_from_cluster(resource) && is_zone_only_kind(resource.key.kind.as_str()))
 }
 
 /// Returns the zone's VIP allocator.
