@@ -62,6 +62,10 @@ struct TrackedObject {
 /// only waits for its ACME certificate.
 type InvalidListeners = BTreeMap<String, bool>;
 
+/// The statuses that one update has built for routes, by the resolver's status and the condition that each
+/// of its parents gets. Few of them are distinct.
+type RouteStatuses = BTreeMap<(*const ObjectStatus, Vec<Option<ApiCondition>>), Arc<ObjectStatus>>;
+
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct StatusTracker {
@@ -119,8 +123,9 @@ impl StatusTracker {
             }
         }
         self.set_proxies(proxies);
+        let mut routes = RouteStatuses::new();
         for key in std::mem::take(&mut self.dirty) {
-            self.recompute(&key, &resolved.gateways);
+            self.recompute(&key, &resolved.gateways, &mut routes);
         }
         self.statuses.clone()
     }
@@ -238,7 +243,12 @@ impl StatusTracker {
         self.proxies = proxies;
     }
 
-    fn recompute(&mut self, key: &Arc<ResourceKey>, gateways: &ResolvedGateways) {
+    fn recompute(
+        &mut self,
+        key: &Arc<ResourceKey>,
+        gateways: &ResolvedGateways,
+        routes: &mut RouteStatuses,
+    ) {
         let (Some(object), Some(resolved)) = (self.objects.get(key), self.resolved.get(&**key))
         else {
             return;
@@ -252,74 +262,82 @@ impl StatusTracker {
             })
         };
         let (id, since) = (&object.id, object.since);
-        let mut status = ObjectStatus::clone(resolved);
-        if id.is_route() {
-            for parent in &mut status.parents {
-                let Some(gateway) = accepting_gateway(parent) else {
-                    continue;
-                };
+        let status = if id.is_route() {
+            let configured = resolved.parents.iter().map(|parent| {
+                let gateway = accepting_gateway(parent)?;
                 let section = parent.parent_ref.section_name.as_deref();
                 let resolved = gateways.get(&gateway).map(Arc::as_ref);
-                let configured = self
-                    .unusable_listener(key, id, parent, resolved)
-                    .unwrap_or_else(|| {
+                self.unusable_listener(key, id, parent, resolved)
+                    .or_else(|| {
                         let delivery = delivery(&gateway, section);
                         let closed = delivery.closing_rejection.filter(|_| {
                             let found = resolved.zip(route_ref(key));
                             found.is_some_and(|(gateway, route)| edge::has_policy(gateway, &route))
                         });
-                        closed.map_or_else(
+                        Some(closed.map_or_else(
                             || delivery.configured(&gateway, since),
                             |cause| ApiCondition::new(CONFIGURED, false, reason::REJECTED, cause),
-                        )
-                    });
-                parent.conditions.reserve_exact(1);
-                parent.conditions.push(configured);
-            }
-        } else if id.is_edge() {
-            for ancestor in &mut status.parents {
-                let programmed = match accepting_gateway(ancestor) {
-                    Some(gateway) => {
-                        let enforced = delivery(&gateway, None).enforced(&gateway, since);
-                        let unapplied = proxies_of(&gateway).health.unapplied.get(&**key);
-                        match unapplied.filter(|_| enforced.holds()) {
-                            Some(cause) => edge::not_applied(object.can_be_overridden, cause),
-                            None => enforced,
-                        }
-                    }
-                    None => edge::not_accepted(ancestor),
-                };
-                ancestor.conditions.push(programmed);
-            }
-        } else if let Some((_, gateway)) = object.parents.first() {
-            let warnings = self.listener_warnings.get(&**key);
-            for listener in &mut status.listeners {
-                if let Some(warning) = warnings.and_then(|all| all.get(&*listener.name)) {
-                    append_message(&mut listener.conditions, RESOLVED_REFS, &warning.message);
-                    // Translation reports a certificate for another hostname.
-                    let outdated = warning.is_outdated.then(|| {
-                        ApiCondition::new(CONFIGURED, false, reason::INVALID, &warning.message)
-                    });
-                    listener.conditions.extend(outdated);
+                        ))
+                    })
+            });
+            let known = routes.entry((Arc::as_ptr(resolved), configured.collect()));
+            Arc::clone(known.or_insert_with_key(|(_, configured)| {
+                let mut status = ObjectStatus::clone(resolved);
+                for (parent, condition) in status.parents.iter_mut().zip(configured) {
+                    parent.conditions.extend(condition.clone());
+                    parent.conditions.shrink_to_fit();
                 }
-                let programmed = delivery(gateway, Some(&listener.name)).programmed(gateway, since);
-                add_if_missing(&mut listener.conditions, programmed);
-            }
-            let proxies = delivery(gateway, None);
-            let programmed = proxies.programmed(gateway, since);
-            if &*id.kind == GATEWAY {
-                status.addresses = proxies_of(gateway).addresses();
-                // Deployments are reported only for global Gateways, which a local one can hide.
-                let programmed = if id.global {
-                    proxies.gateway_programmed(gateway, since)
+                self.shared_statuses.intern(status)
+            }))
+        } else {
+            let mut status = ObjectStatus::clone(resolved);
+            if id.is_edge() {
+                for ancestor in &mut status.parents {
+                    let programmed = match accepting_gateway(ancestor) {
+                        Some(gateway) => {
+                            let enforced = delivery(&gateway, None).enforced(&gateway, since);
+                            let unapplied = proxies_of(&gateway).health.unapplied.get(&**key);
+                            match unapplied.filter(|_| enforced.holds()) {
+                                Some(cause) => edge::not_applied(object.can_be_overridden, cause),
+                                None => enforced,
+                            }
+                        }
+                        None => edge::not_accepted(ancestor),
+                    };
+                    ancestor.conditions.push(programmed);
+                }
+            } else if let Some((_, gateway)) = object.parents.first() {
+                let warnings = self.listener_warnings.get(&**key);
+                for listener in &mut status.listeners {
+                    if let Some(warning) = warnings.and_then(|all| all.get(&*listener.name)) {
+                        append_message(&mut listener.conditions, RESOLVED_REFS, &warning.message);
+                        // Translation reports a certificate for another hostname.
+                        let outdated = warning.is_outdated.then(|| {
+                            ApiCondition::new(CONFIGURED, false, reason::INVALID, &warning.message)
+                        });
+                        listener.conditions.extend(outdated);
+                    }
+                    let programmed =
+                        delivery(gateway, Some(&listener.name)).programmed(gateway, since);
+                    add_if_missing(&mut listener.conditions, programmed);
+                }
+                let proxies = delivery(gateway, None);
+                let programmed = proxies.programmed(gateway, since);
+                if &*id.kind == GATEWAY {
+                    status.addresses = proxies_of(gateway).addresses();
+                    // Deployments are reported only for global Gateways, which a local one can hide.
+                    let programmed = if id.global {
+                        proxies.gateway_programmed(gateway, since)
+                    } else {
+                        programmed
+                    };
+                    add_if_missing(&mut status.conditions, programmed);
                 } else {
-                    programmed
-                };
-                add_if_missing(&mut status.conditions, programmed);
-            } else {
-                add_if_missing(&mut status.conditions, programmed);
+                    add_if_missing(&mut status.conditions, programmed);
+                }
             }
-        }
+            self.shared_statuses.intern(status)
+        };
         for parent in object.parents.iter().filter(|(kind, _)| *kind == GATEWAY) {
             if &*id.kind != GATEWAY && delivery(&parent.1, None).all_have(since) {
                 remove_key(&mut self.waiting, parent, key);
@@ -328,8 +346,11 @@ impl StatusTracker {
                 waiting.insert(Arc::clone(key));
             }
         }
-        if self.statuses.get(id).is_none_or(|old| **old != status) {
-            let status = self.shared_statuses.intern(status);
+        if self
+            .statuses
+            .get(id)
+            .is_none_or(|old| !Arc::ptr_eq(old, &status))
+        {
             self.statuses.insert(id.clone(), status);
         }
     }
