@@ -82,3 +82,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn reserved_key_is_rejected_in_every_kind() {
+    let spec = json!({"extra": {"$serde_json::private::Unused": 1}}).to_string();
+    let context = AdmissionContext {
+        mode: &crate::Mode::Global,
+        mesh: "default",
+        name: "a",
+        create: true,
+    };
+    for kind in registry::KINDS
+        .iter()
+        .filter(|kind| kind.descriptor.is_json())
+    {
+        let violations = kind.validate(spec.as_bytes(), &context).unwrap().violations;
+        assert!(
+            violations.to_string().contains("is reserved"),
+            "{}",
+            kind.descriptor.name
+        );
+    }
+}
