@@ -45,6 +45,12 @@ fn cluster_elects_leader_after_failed_transfer() {
     assert_no_violation(&RunPlan::new(539_809_238_071));
 }
 
+/// In this run, a leader adds a learner after its own removal was interrupted.
+#[test]
+fn removed_leader_does_not_stay_as_learner() {
+    assert_no_violation(&RunPlan::new(3_537_399_475_015));
+}
+
 /// A leader replicates entries while its own disk is still writing them. Acknowledged writes must
 /// survive a cluster-wide power loss.
 #[test]

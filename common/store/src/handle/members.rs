@@ -24,12 +24,17 @@ impl Store {
     ///
     /// # Errors
     /// - [`Error::Retry`]: this node is not the leader, another change is in progress, or the new
-    ///   node is not responding. Nothing was changed.
+    ///   node is not responding. The node was not added.
     /// - [`Error::Unknown`]: the change may have been committed or may still be, or the node did
     ///   not catch up in time.
     pub async fn add_learner(&self, member: &Member) -> Result<(), Error> {
         let _guard = self.lock_reconfig().await?;
         self.send_keys(member).await?;
+        // openraft would also end an interrupted change, but keep the removed voters as learners. A
+        // leader among them would never step down, and could make no further change.
+        if let Some(pending) = self.pending_voters().await? {
+            self.finish_change(pending).await?;
+        }
         let added = self.inner.raft.add_learner(member.id, member.into(), true);
         await_change(self.inner.request_timeout, Box::pin(added)).await
     }
@@ -41,9 +46,7 @@ impl Store {
     pub async fn update_address(&self, member: &Member) -> Result<(), Error> {
         let _guard = self.lock_reconfig().await?;
         let nodes = BTreeMap::from([(member.id, Peer::from(member))]);
-        let changes = ChangeMembers::SetNodes(nodes);
-        let changed = self.inner.raft.change_membership(changes, true);
-        await_change(self.inner.request_timeout, Box::pin(changed)).await
+        self.change_members(ChangeMembers::SetNodes(nodes)).await
     }
 
     /// Sets the voters, which must all be members. A current voter that is not listed is removed
@@ -57,16 +60,24 @@ impl Store {
         if let Some(pending) = self.pending_voters().await?
             && pending != voters
         {
-            self.set_voters(pending).await?;
-            if !self.can_reconfigure().await? {
-                return Err(not_leader_error());
-            }
+            self.finish_change(pending).await?;
         }
-        self.set_voters(voters).await
+        self.change_members(voters.into()).await
     }
 
-    async fn set_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
-        let changed = self.inner.raft.change_membership(voters, false);
+    /// Finishes the interrupted change to the voters `pending`. Fails if that removes this node.
+    async fn finish_change(&self, pending: BTreeSet<u64>) -> Result<(), Error> {
+        self.change_members(pending.into()).await?;
+        if !self.can_reconfigure().await? {
+            return Err(not_leader_error());
+        }
+        Ok(())
+    }
+
+    /// Commits a change. Removed voters leave the cluster, including those of an interrupted change,
+    /// which any change ends.
+    async fn change_members(&self, changes: ChangeMembers<u64, Peer>) -> Result<(), Error> {
+        let changed = self.inner.raft.change_membership(changes, false);
         await_change(self.inner.request_timeout, Box::pin(changed)).await
     }
 
@@ -95,9 +106,7 @@ impl Store {
     /// [`Store::add_learner`].
     pub async fn remove_learners(&self, nodes: BTreeSet<u64>) -> Result<(), Error> {
         let _guard = self.lock_reconfig().await?;
-        let changes = ChangeMembers::RemoveNodes(nodes);
-        let changed = self.inner.raft.change_membership(changes, false);
-        await_change(self.inner.request_timeout, Box::pin(changed)).await
+        self.change_members(ChangeMembers::RemoveNodes(nodes)).await
     }
 
     /// Takes the reconfiguration lock and checks that this node is the leader and a voter. A

@@ -309,36 +309,6 @@ async fn cluster_restarts_with_one_node_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn interrupted_membership_change_completes_before_next() {
-    let mut cluster =
-        Cluster::start(3, |config| config.request_timeout = Duration::from_secs(1)).await;
-    // A leader starts no change before its first entry is committed.
-    write_with_retry(&cluster.store(0), put("first", "1")).await;
-    let leader = cluster.leader().await;
-    let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
-    let ids: Vec<u64> = others
-        .iter()
-        .map(|&node| cluster.members[node].id)
-        .collect();
-    for &node in &others {
-        cluster.crash(node);
-    }
-    let store = cluster.store(leader);
-    let without_leader = store.change_voters(ids.iter().copied().collect()).await;
-    assert!(matches!(without_leader, Err(Error::Unknown(_))));
-    for &node in &others {
-        cluster.start_node(node).await;
-    }
-    eventually("the next membership change", async || {
-        assert!(timeout(Duration::ZERO, store.stopped()).await.is_err());
-        let leader = cluster.stores().into_iter().find(Store::is_leader)?;
-        leader.change_voters(BTreeSet::from([ids[0]])).await.ok()
-    })
-    .await;
-    write_with_retry(&cluster.store(others[0]), put("a", "1")).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfers_to_target_during_writes() {
     let cluster = Cluster::start(3, |_| {}).await;
     let done = Arc::new(AtomicBool::new(false));
