@@ -13,7 +13,7 @@ pub mod gateway_api;
 pub mod kubernetes;
 mod lines;
 mod metadata;
-mod node;
+pub(crate) mod node;
 mod non_resource;
 mod object_spec;
 mod parsed;

@@ -4,12 +4,12 @@
 //! fields that Torii does not know. The kind's Rust type gives its schema.
 
 mod fields;
+mod reserved_keys;
 mod shape;
 #[cfg(test)]
 mod tests;
 mod walk;
 
-use memchr::memmem;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -77,20 +77,9 @@ pub(crate) fn decode_directly<K: JsonKind>(spec: &[u8]) -> Result<K::Spec, Viola
     from_value::<K>(&parse(spec)?)
 }
 
-/// The start of the keys that `serde_json` uses internally, with their opening quote. It does not always
-/// read them as ordinary keys, so two readers of a spec could see different fields.
-const RESERVED_KEY: &str = "\"$serde_json::private::";
-
 /// Parses a spec, and removes the fields that are `null`.
 pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
-    if memchr::memchr(b'$', spec).is_some() && memmem::find(spec, RESERVED_KEY.as_bytes()).is_some()
-    {
-        let mut violations = Violations::new();
-        let reason =
-            format!("has a name that starts with {RESERVED_KEY}\", which is reserved: remove it");
-        violations.add("spec", reason);
-        return Err(violations);
-    }
+    reserved_keys::check(spec)?;
     let mut fields = Value::Object(serde_json::from_slice(spec).map_err(|error| {
         let mut violations = Violations::new();
         violations.add("spec", format!("must be an object: {error}"));

@@ -5,6 +5,8 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
+use super::reserved_keys;
+
 /// The fields, items and default that a schema gives a value.
 #[derive(Debug)]
 pub(crate) struct Shape {
@@ -134,7 +136,7 @@ impl<'de> Visitor<'de> for Regular<'_> {
         while let Some(name) = entries.next_key::<&str>()? {
             let shape = match &self.0.fields {
                 Some(_) => self.0.field(name),
-                None => Some(self.0.values()),
+                None => (!name.starts_with(reserved_keys::PREFIX)).then(|| self.0.values()),
             };
             let shape = shape.ok_or_else(|| A::Error::custom("an unknown field"))?;
             entries.next_value_seed(Self(shape))?;

@@ -104,3 +104,20 @@ fn reserved_key_is_rejected_in_every_kind() {
         );
     }
 }
+
+#[test]
+fn reserved_key_is_rejected_in_any_spelling_with_its_path() {
+    for start in ["$s", r"\u0024s", r"$\u0073"] {
+        let key = format!("{start}erde_json::private::Unused");
+        let text = format!(r#"{{"rules": [{{"sessionPersistence": {{"{key}": 1}}}}]}}"#);
+        let violations = HTTPRoute::decode(text.as_bytes()).unwrap_err();
+        let fields = Vec::from_iter(violations.iter().map(|own| &*own.field));
+        assert_eq!(fields, ["spec.rules[0].sessionPersistence"], "{text}");
+    }
+}
+
+#[test]
+fn value_may_look_like_reserved_key() {
+    let spec = json!({"extra": "$serde_json::private::Unused"});
+    assert_eq!(parse(spec.to_string().as_bytes()), Ok(spec));
+}
