@@ -149,6 +149,22 @@ impl ServiceCatalog {
         ports
     }
 
+    /// Returns whether a backend of `route` matches the same services in both catalogs, with the same ports.
+    /// It then resolves in the same way.
+    pub(crate) fn matches_same(
+        &self,
+        other: &Self,
+        backend: &BackendRef,
+        route: &ResourceIdentity,
+        zone: &str,
+    ) -> bool {
+        let [own, other] = [self, other].map(|catalog| {
+            let ports = catalog.matching(&backend.target, route, zone).into_iter();
+            ports.map(|port| (catalog.ports_of(&port.key), catalog.get(&port.service)))
+        });
+        own.eq(other)
+    }
+
     /// Returns whether a reference to a Kubernetes Service selects a port of a MeshService.
     pub(crate) fn has_service(&self, target: &TargetRef, zone: &str) -> bool {
         let policy = ResourceIdentity::default();

@@ -9,6 +9,7 @@ use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{KindEntry, Resource, ResourceKey};
 
+use crate::catalog::ServiceCatalog;
 use crate::index::AffectedProxies;
 use crate::index::counts::{self, Counts};
 use crate::index::mesh::MeshIndex;
@@ -30,6 +31,8 @@ pub(super) struct TargetRefState {
     pub(super) changed_sidecars: BTreeSet<Arc<str>>,
     /// Set when backends may resolve to other services than before.
     pub(super) catalog_changed: bool,
+    /// The catalog at the end of the previous batch.
+    previous_catalog: ServiceCatalog,
 }
 
 impl TargetRefState {
@@ -108,13 +111,27 @@ impl MeshIndex {
         }
         self.match_sidecars(&changed, affected);
         if catalog_changed {
-            // A backend may now resolve to another service or to none, and then the changed service
-            // is no longer among the routed ones.
-            let sidecars = self.target_refs.by_sidecar.iter();
-            let routed = sidecars.filter(|(_, matched)| matched.iter().any(|one| one.is_route()));
-            affected
-                .sidecars
-                .extend(routed.map(|(name, _)| self.id(name)));
+            self.invalidate_changed_backends(affected);
+        }
+    }
+
+    /// Invalidates the sidecars with a route whose backend may now resolve to another service or to none.
+    /// The changed service is then no longer among the routed ones, so it does not invalidate them.
+    fn invalidate_changed_backends(&mut self, affected: &mut AffectedProxies) {
+        let (catalog, zone) = (&self.tables.catalog, &self.tables.zone);
+        let previous = std::mem::replace(&mut self.target_refs.previous_catalog, catalog.clone());
+        let routes = self.tables.target_refs.effective().iter().filter(|route| {
+            let mut backends = route.backends.iter();
+            !backends.all(|backend| catalog.matches_same(&previous, backend, &route.identity, zone))
+        });
+        let routes = BTreeSet::from_iter(routes.map(|route| &route.key));
+        if routes.is_empty() {
+            return;
+        }
+        for (name, matched) in &self.target_refs.by_sidecar {
+            if matched.iter().any(|policy| routes.contains(&policy.key)) {
+                affected.sidecars.insert(self.id(name));
+            }
         }
     }
 

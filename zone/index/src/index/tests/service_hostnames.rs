@@ -127,7 +127,7 @@ fn hostnames_follow_mode_and_reachable_backends() {
 }
 
 #[test]
-fn sidecar_is_affected_when_backend_of_its_route_stops_resolving() {
+fn sidecar_is_affected_only_by_services_that_its_routes_match() {
     let mut index = fixture();
     let service = |port: u16| {
         resource(&format!(
@@ -139,6 +139,8 @@ fn sidecar_is_affected_when_backend_of_its_route_stops_resolving() {
     put(&mut index, service(1));
     put(&mut index, resource(route));
     assert!(put(&mut index, service(2)).contains(&"tagged".to_owned()));
+    let other = resource("{type: MeshService, name: other, spec: {ports: [{port: 1}]}}");
+    assert!(!put(&mut index, other).contains(&"tagged".to_owned()));
 }
 
 #[test]
