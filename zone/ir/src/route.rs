@@ -93,6 +93,11 @@ pub struct VirtualHost {
     pub fallback: Option<Fallback>,
 }
 
+// With `Eq`, two `Arc`s of one value are compared by address. Otherwise each comparison of two versions of
+// a table would read all unchanged routes. Their only floats are percentages, which are never NaN.
+impl Eq for VirtualHost {}
+impl Eq for Route {}
+
 /// The response of a virtual host that has no routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
