@@ -37,7 +37,6 @@ use crate::{Fallible, median};
 const ZONE: &str = "east";
 const GATEWAY: &str = "edge";
 const BACKEND: &str = "app";
-const API: RouteApi = RouteApi::HTTPRoute;
 /// Number of changes that a reconnecting zone has missed.
 const MISSED_CHANGES: usize = 10;
 /// Number of routes in one write.
@@ -52,7 +51,7 @@ const IDLE_WINDOW: Duration = Duration::from_secs(2);
 const IDLE_CPU: Duration = Duration::from_millis(60);
 
 /// The keys of each figure: its ratio, its value, and the value of the older binary.
-const KEYS: [[&str; 3]; 8] = [
+const KEYS: [[&str; 3]; 10] = [
     [
         "reconnect_bytes_ratio",
         "reconnect_bytes",
@@ -88,6 +87,16 @@ const KEYS: [[&str; 3]; 8] = [
         "one_host_change_ratio",
         "one_host_change_ms",
         "before_one_host_change_ms",
+    ],
+    [
+        "mesh_gateway_route_change_ratio",
+        "mesh_gateway_route_change_ms",
+        "before_mesh_gateway_route_change_ms",
+    ],
+    [
+        "mesh_http_route_change_ratio",
+        "mesh_http_route_change_ms",
+        "before_mesh_http_route_change_ms",
     ],
 ];
 
@@ -153,7 +162,13 @@ async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures
         figures.extend(Box::pin(apply_and_restart(binary, 10 * routes)).await?);
     }
     if is_selected("host") {
-        figures.extend(Box::pin(change_one_host(binary, routes)).await?);
+        for (key, api) in [
+            ("one_host_change_ms", RouteApi::HTTPRoute),
+            ("mesh_gateway_route_change_ms", RouteApi::MeshGatewayRoute),
+            ("mesh_http_route_change_ms", RouteApi::MeshHTTPRoute),
+        ] {
+            figures.push((key, Box::pin(change_one_host(binary, api, routes)).await?));
+        }
     }
     if is_selected("mesh") {
         let measured = Box::pin(mesh_policy(binary)).await;
@@ -170,7 +185,7 @@ async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures
 /// Counts the bytes of a real zone's connection to another node, including TLS and all streams,
 /// until the node knows that the zone is in sync.
 async fn reconnect(binary: &Path, routes: usize) -> Fallible<Figures> {
-    let site = Site::start(binary, 3, ROUTES_PER_HOST).await?;
+    let site = Site::start(binary, RouteApi::HTTPRoute, 3, ROUTES_PER_HOST).await?;
     site.apply(0..routes, 0).await?;
     site.wait_for_status().await?;
     site.zone()?.kill9().await;
@@ -227,7 +242,7 @@ async fn storm(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures> 
 
 /// Writes many routes for a running gateway, and then restarts its zone.
 async fn apply_and_restart(binary: &Path, routes: usize) -> Fallible<Figures> {
-    let site = Site::start(binary, 1, ROUTES_PER_HOST).await?;
+    let site = Site::start(binary, RouteApi::HTTPRoute, 1, ROUTES_PER_HOST).await?;
     let _gateway = site.start_gateway().await?;
     let empty = site.memory_mib().await?;
     let started = Instant::now();
@@ -256,9 +271,9 @@ async fn apply_and_restart(binary: &Path, routes: usize) -> Fallible<Figures> {
     ])
 }
 
-/// Times a change among the routes of one host, until the first changed response.
-async fn change_one_host(binary: &Path, routes: usize) -> Fallible<Figures> {
-    let site = Site::start(binary, 1, routes).await?;
+/// Returns the milliseconds from a change among the routes of one host to the first changed response.
+async fn change_one_host(binary: &Path, api: RouteApi, routes: usize) -> Fallible<f64> {
+    let site = Site::start(binary, api, 1, routes).await?;
     site.apply(0..routes, 0).await?;
     let _gateway = site.start_gateway().await?;
     let mut times = Vec::new();
@@ -272,7 +287,7 @@ async fn change_one_host(binary: &Path, routes: usize) -> Fallible<Figures> {
         times.push(millis(started.elapsed()));
     }
     site.local.stop().await;
-    Ok(vec![("one_host_change_ms", median(times))])
+    Ok(median(times))
 }
 
 /// Measures the zone's CPU time for a MeshTimeout that changes every route of every sidecar.
@@ -286,24 +301,31 @@ async fn mesh_policy(binary: &Path) -> BenchResult<Figures> {
     Ok(vec![("mesh_policy_cpu_s", cpu)])
 }
 
-/// A global control plane with one real zone and one Gateway.
+/// A global control plane with one real zone and one gateway.
 struct Site {
     local: LocalDeployment,
+    api: RouteApi,
     routes_per_host: usize,
 }
 
 impl Site {
-    async fn start(binary: &Path, nodes: usize, routes_per_host: usize) -> Fallible<Self> {
+    async fn start(
+        binary: &Path,
+        api: RouteApi,
+        nodes: usize,
+        routes_per_host: usize,
+    ) -> Fallible<Self> {
         let options = LocalOptions::new(&torii_testing::torii_binary()).binary(binary);
         let options = options.envoy(&torii_testing::envoy()).nodes(nodes);
         let local = LocalDeployment::start(options.zones(&[ZONE]).without_gateways()).await?;
         let (address, port) = local.layout().app_address(0);
         let backend = external_service(BACKEND, &format!("{address}:{port}"));
         local
-            .apply(&format!("{backend}\n---\n{}", API.gateway(GATEWAY, false)))
+            .apply(&format!("{backend}\n---\n{}", api.gateway(GATEWAY, false)))
             .await?;
         Ok(Self {
             local,
+            api,
             routes_per_host,
         })
     }
@@ -314,7 +336,7 @@ impl Site {
 
     async fn start_gateway(&self) -> Fallible<Server> {
         let (address, _) = self.local.layout().app_address(0);
-        let dataplane = API.dataplane(GATEWAY, address).to_string();
+        let dataplane = self.api.dataplane(GATEWAY, address).to_string();
         let gateway = self.local.proxy(ZONE, GATEWAY, &dataplane).await?;
         let url = self.local.layout().gateway_url(0);
         wait_until("the gateway responds", TIMEOUT, || {
@@ -335,7 +357,7 @@ impl Site {
         for batch in Vec::from_iter(numbers).chunks(BATCH_SIZE) {
             let documents = batch.iter().map(|number| {
                 let (hostname, prefix) = self.location(*number, version);
-                let route = API.route(&RouteSpec {
+                let route = self.api.route(&RouteSpec {
                     name: &format!("route-{number}"),
                     gateway: GATEWAY,
                     hostname: &hostname,

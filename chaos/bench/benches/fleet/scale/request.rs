@@ -12,9 +12,10 @@ use torii_bench::envoy::{Envoy, minimal_bootstrap};
 use torii_bench::probe::read_response;
 use torii_bench::results::Results;
 use torii_local::wait_until;
+use torii_system_tests::route_api::RouteApi;
 use torii_testing::proc_stats::child_id;
 
-use super::{API, GATEWAY, ROUTES_PER_HOST, Site, TIMEOUT, ZONE};
+use super::{GATEWAY, ROUTES_PER_HOST, Site, TIMEOUT, ZONE};
 use crate::{Fallible, median};
 
 const HOSTS: usize = 50;
@@ -25,10 +26,10 @@ const REQUESTS: usize = 300;
 /// only the router.
 pub(super) async fn measure(binary: &Path, rounds: usize, results: &mut Results) -> Fallible<()> {
     let callgrind = Callgrind::new()?;
-    let site = Site::start(binary, 1, ROUTES_PER_HOST).await?;
+    let site = Site::start(binary, RouteApi::HTTPRoute, 1, ROUTES_PER_HOST).await?;
     site.apply(0..HOSTS * ROUTES_PER_HOST, 0).await?;
     let (address, app_port) = site.local.layout().app_address(0);
-    let dataplane = API.dataplane(GATEWAY, address).to_string();
+    let dataplane = site.api.dataplane(GATEWAY, address).to_string();
     let agent = site.local.stopped_proxy(ZONE, GATEWAY, &dataplane).await?;
     agent.set_flag("--envoy", &callgrind.envoy().to_string_lossy());
     agent.start().await?;
