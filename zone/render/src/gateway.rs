@@ -34,6 +34,9 @@ use crate::{cluster, endpoint};
 use host_tables::HostTables;
 use route_table::EncodedTable;
 
+/// Number of routes from which a host keeps their bytes, at the cost of a second copy.
+pub(crate) const MIN_KEPT_ROUTES: usize = 100;
+
 /// Incrementally renders the resources that all proxies of a gateway group share. The cost is
 /// proportional to the IR nodes that changed, and unchanged resources keep their `Arc`.
 ///

@@ -110,7 +110,7 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     if let Some(list) = unmatched {
         wire::append(&mut matcher, NO_MATCH_FIELD, &encode(&list));
     }
-    let others: Vec<&[u8]> = others.iter().map(|field| &*field.raw).collect();
+    let others: Vec<&[u8]> = others.iter().map(|field| field.raw).collect();
     let mut output = others.concat();
     wire::append(&mut output, MATCHER_FIELD, &matcher);
     Some(output)

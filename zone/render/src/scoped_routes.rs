@@ -15,6 +15,7 @@
 //!
 //! A host with very many routes is split further, by path prefix (decision 044).
 
+mod host_routes;
 mod listener;
 mod path_index;
 mod paths;

@@ -158,7 +158,7 @@ fn with_rate_limit_filters(config: Any) -> Option<Any> {
     let mut value = Vec::with_capacity(config.value.len());
     let mut inserted = false;
     for field in wire::fields(&Bytes::from(config.value)) {
-        value.extend_from_slice(&field.raw);
+        value.extend_from_slice(field.raw);
         if inserted || field.tag != HTTP_FILTERS_FIELD {
             continue;
         }

@@ -147,7 +147,7 @@ fn extract_routes(name: &str, config: Any) -> Option<(Any, XdsResource)> {
     let mut route_config = None;
     for field in wire::fields(&Bytes::from(config.value)) {
         if field.tag != ROUTE_CONFIG_FIELD {
-            value.extend_from_slice(&field.raw);
+            value.extend_from_slice(field.raw);
             continue;
         }
         route_config = Some(route_resource(name, &field.content)?);
@@ -169,7 +169,7 @@ fn route_resource(name: &str, routes: &Bytes) -> Option<XdsResource> {
     let mut body = Vec::with_capacity(routes.len() + name.len());
     wire::append(&mut body, NAME_FIELD, name.as_bytes());
     for field in wire::fields(routes).filter(|field| field.tag != NAME_FIELD) {
-        body.extend_from_slice(&field.raw);
+        body.extend_from_slice(field.raw);
     }
     let clusters = referenced_clusters(&RouteConfiguration::decode(routes.clone()).ok()?);
     Some(XdsResource::from_body(name, Bytes::from(body)).with_clusters(clusters))

@@ -51,7 +51,7 @@ fn convert_route(host: &[u8], route: &Bytes, rate_limits: &RateLimitFilters) -> 
             }
             _ => {}
         }
-        encoded.extend_from_slice(&field.raw);
+        encoded.extend_from_slice(field.raw);
     }
     let policy_value = metadata
         .filter_metadata

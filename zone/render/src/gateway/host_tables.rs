@@ -11,13 +11,11 @@ use imbl::ordmap::DiffItem;
 
 use torii_ir as ir;
 
+use crate::gateway::MIN_KEPT_ROUTES;
 use crate::gateway::route_table::EncodedTable;
 use crate::resource::XdsSnapshot;
 use crate::scoped_routes;
 use crate::slot::SlotFilters;
-
-/// Number of routes from which a host keeps their bytes, at the cost of a second copy.
-const MIN_KEPT_ROUTES: usize = 100;
 
 /// The most recently encoded version of one route table.
 #[derive(Clone, Debug, Default)]

@@ -28,11 +28,15 @@ pub(crate) type Leaves<'a> = BTreeMap<&'a str, Vec<usize>>;
 /// Distributes routes over prefixes. The list of the longest prefix of any path contains every
 /// route whose key allows that path. No list is empty. A prefix needs `min_own` routes that no
 /// longer one has taken, which must be at least 1.
-pub(crate) fn partition(routes: &[TreeRoute], min_own: usize) -> Leaves<'_> {
+pub(crate) fn partition<'a>(
+    routes: impl IntoIterator<Item = &'a TreeRoute>,
+    min_own: usize,
+) -> Leaves<'a> {
+    let routes = Vec::from_iter(routes);
     let mut sorted: Vec<usize> = (0..routes.len()).collect();
     sorted.sort_by_key(|index| &routes[*index].key.text);
     let mut builder = Builder {
-        routes,
+        routes: &routes,
         min_own,
         inherited: Vec::new(),
         leaves: Leaves::new(),
@@ -45,15 +49,15 @@ pub(crate) fn partition(routes: &[TreeRoute], min_own: usize) -> Leaves<'_> {
     builder.leaves
 }
 
-struct Builder<'a> {
-    routes: &'a [TreeRoute],
+struct Builder<'a, 'b> {
+    routes: &'b [&'a TreeRoute],
     min_own: usize,
     /// The routes with shorter keys that can match paths with the current prefix.
     inherited: Vec<usize>,
     leaves: Leaves<'a>,
 }
 
-impl Builder<'_> {
+impl Builder<'_, '_> {
     /// Creates the lists for `group`, which is sorted by key and shares a prefix of `depth` bytes.
     /// Returns the routes that are left for the list of a shorter prefix.
     fn place(&mut self, group: &[usize], depth: usize) -> Vec<usize> {
@@ -63,10 +67,12 @@ impl Builder<'_> {
         }
         let text = |index: usize| routes[index].key.text.as_str();
         let next_byte = |index: usize| text(index).as_bytes()[depth];
-        let (ending, longer) = group.split_at(group.partition_point(|i| text(*i).len() == depth));
+        let (ending, mut longer) =
+            group.split_at(group.partition_point(|i| text(*i).len() == depth));
         let mut own = ending.to_vec();
-        for child in longer.chunk_by(|left, right| next_byte(*left) == next_byte(*right)) {
-            let byte = next_byte(child[0]);
+        while let Some(byte) = longer.first().copied().map(next_byte) {
+            let child;
+            (child, longer) = longer.split_at(longer.partition_point(|i| next_byte(*i) == byte));
             let shared = ending.iter().filter(|i| routes[**i].key.allows_next(byte));
             if shared.clone().any(|index| !routes[*index].can_copy) {
                 own.extend(child);

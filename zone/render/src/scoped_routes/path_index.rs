@@ -33,7 +33,7 @@ pub(super) fn encode(
 ) -> Vec<u8> {
     let mut index = Vec::new();
     for field in wire::fields(host).filter(|field| IDENTITY_FIELDS.contains(&field.tag)) {
-        index.extend_from_slice(&field.raw);
+        index.extend_from_slice(field.raw);
     }
     // If the first lookup found a route for an unsupported upgrade, Envoy would answer 403 even where the
     // host has none. An upgrade therefore matches only after the fallback filter has marked it.

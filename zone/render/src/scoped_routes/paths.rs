@@ -16,23 +16,20 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use torii_proto::envoy::config::route::v3::RouteConfiguration;
-use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 
+use super::host_routes::{HostRoute, HostRoutes};
 use super::path_index;
 use super::table::{self, HostFields};
 use crate::filters;
 use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
-use crate::route_summary::RouteSummary;
-use crate::route_tree::leaves::{self, Leaves, TreeRoute};
+use crate::route_tree::leaves::{self, Leaves};
 use crate::slot::SlotFilters;
 use crate::wire;
 
 /// Each table repeats the settings of its host, which can be long lists of keys or addresses. It needs
 /// [`PathSplit::table_routes`] more routes for each such number of bytes.
 const SETTINGS_BYTES: usize = 4096;
-/// Number of consecutive removed routes after which the following ones are still recognized.
-const MAX_SKIPPED_ROUTES: usize = 32;
 
 /// When a virtual host is split by path. The numbers count Envoy routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,19 +62,8 @@ pub(super) struct PathTables {
     hosts: BTreeMap<Arc<str>, Arc<LargeHosts>>,
 }
 
-/// The routes of large hosts, by their first domain.
-type LargeHosts = BTreeMap<String, Vec<KnownRoute>>;
-
-/// An encoded route, and what was read from it.
-type KnownRoute = (Bytes, Arc<RouteFacts>);
-
-#[derive(Debug)]
-struct RouteFacts {
-    place: TreeRoute,
-    clusters: Box<[Arc<str>]>,
-    /// The filters that run only if a route configures them, as this one does.
-    filters: Box<[String]>,
-}
+/// By their first domain.
+type LargeHosts = BTreeMap<String, LargeHost>;
 
 impl PathTables {
     /// Returns the route configurations and scopes of `snapshot`, with the large hosts split.
@@ -91,9 +77,9 @@ impl PathTables {
         }
         for name in snapshot.changed_since(TypeUrl::Route, &self.input) {
             let before = output.get(TypeUrl::Route, name).cloned();
-            let known = self.hosts.remove(name).unwrap_or_default();
+            let known = Arc::unwrap_or_clone(self.hosts.remove(name).unwrap_or_default());
             let after = snapshot.get(TypeUrl::Route, name).map(|table| {
-                let Some((index, hosts)) = split_table(table, &known, limits, output) else {
+                let Some((index, hosts)) = split_table(table, known, limits, output) else {
                     return table.clone();
                 };
                 self.hosts.insert(name.clone(), Arc::new(hosts));
@@ -120,7 +106,7 @@ impl PathTables {
 /// their indexes, or `None` if no host is split.
 fn split_table(
     original: &XdsResource,
-    known: &LargeHosts,
+    mut known: LargeHosts,
     limits: PathSplit,
     output: &mut XdsSnapshot,
 ) -> Option<(XdsResource, LargeHosts)> {
@@ -130,9 +116,13 @@ fn split_table(
     }
     let (mut hosts, mut names) = (LargeHosts::new(), Vec::new());
     let body = wire::rewrite_fields(&original.body, &[VIRTUAL_HOSTS], |encoded| {
-        let host = LargeHost::read(encoded, known, limits)?;
+        let mut host = LargeHost::read(encoded, &mut known, limits)?;
+        // Envoy rejects a duplicate domain. Its tables would replace those of the first host.
+        if hosts.contains_key(&host.domain) {
+            return None;
+        }
         let index = host.split(original, limits, &mut names, output)?;
-        hosts.insert(host.domain, host.routes);
+        hosts.insert(host.domain.clone(), host);
         Some(index)
     })?;
     let index = XdsResource {
@@ -144,17 +134,39 @@ fn split_table(
 }
 
 /// A virtual host that is large enough, and whose copies would behave like one host.
+#[derive(Clone, Debug, Default)]
 struct LargeHost {
     domain: String,
     /// All encoded fields except the routes.
     settings: Bytes,
-    /// Like [`RouteFacts::filters`].
+    /// Like [`HostRoute::filters`].
     filters: Vec<String>,
-    routes: Vec<KnownRoute>,
+    routes: HostRoutes,
+    tables: BuiltTables,
+}
+
+/// What the tables of a host in the output were built from.
+#[derive(Clone, Debug, Default)]
+struct BuiltTables {
+    common: CommonInputs,
+    /// The IDs of the routes of each table, by its name.
+    routes: BTreeMap<Arc<str>, Vec<u64>>,
+}
+
+/// Everything but the name and the routes that a table depends on.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct CommonInputs {
+    /// Encoded fields of the route configuration.
+    head: Vec<u8>,
+    /// Encoded fields of the virtual host.
+    settings: Bytes,
+    policy_clusters: Vec<Arc<str>>,
+    extensions: Vec<Arc<str>>,
 }
 
 impl LargeHost {
-    fn read(encoded: &Bytes, known: &LargeHosts, limits: PathSplit) -> Option<Self> {
+    /// Takes the previous version of the host from `known`.
+    fn read(encoded: &Bytes, known: &mut LargeHosts, limits: PathSplit) -> Option<Self> {
         let fields = HostFields::new(encoded);
         if fields.routes.len() < limits.host_routes {
             return None;
@@ -165,66 +177,76 @@ impl LargeHost {
             return None;
         }
         let domain = host.domains.first()?.clone();
-        let known = known.get(&domain).map_or(&[][..], Vec::as_slice);
+        let mut previous = known.remove(&domain).unwrap_or_default();
+        previous.routes.update(fields.routes);
         Some(Self {
-            routes: read_routes(fields.routes, known)?,
             filters: filters::enabled_by(&host.typed_per_filter_config).collect(),
             settings: fields.settings,
             domain,
+            ..previous
         })
     }
 
     /// Adds a table and a scope for each prefix to `output`, and their names to `names`. Returns the
     /// index, or `None` if the paths do not divide the routes.
     fn split(
-        &self,
+        &mut self,
         original: &XdsResource,
         limits: PathSplit,
         names: &mut Vec<Arc<str>>,
         output: &mut XdsSnapshot,
     ) -> Option<Vec<u8>> {
-        let facts = || self.routes.iter().map(|(_, facts)| facts);
-        let places = Vec::from_iter(facts().map(|route| route.place.clone()));
+        let all = &self.routes.list;
+        let places = all.iter().map(|route| route.place.as_ref());
+        let places: Vec<_> = places.collect::<Option<_>>()?;
         let min_routes = limits.table_routes * (1 + self.settings.len() / SETTINGS_BYTES);
-        let mut leaves = leaves::partition(&places, min_routes);
+        let mut leaves = leaves::partition(places, min_routes);
         if leaves.len() < 2 {
             return None;
         }
         leaves.entry("").or_default();
 
-        let filters = facts().flat_map(|route| &route.filters[..]);
+        let filters = all.iter().flat_map(|route| &route.filters[..]);
         let filters = BTreeSet::from_iter(filters.chain(&self.filters).map(String::as_str));
         let head = Bytes::from(table::split(&original.body).0);
         // Only the first lookup of a request enables and disables filters.
         let (switches, head): (Vec<_>, Vec<_>) =
             wire::fields(&head).partition(|field| field.tag == FILTER_CONFIG_FIELD);
-        let head = Vec::from_iter(head.iter().map(|field| &*field.raw)).concat();
-        let switches = switches.iter().map(|field| &*field.raw);
+        let head = Vec::from_iter(head.iter().map(|field| field.raw)).concat();
+        let switches = switches.iter().map(|field| field.raw);
         let switches = switches.chain(filters.iter().map(|name| name.as_bytes()));
         let switches = Vec::from_iter(switches).concat();
-        let of_routes = BTreeSet::from_iter(facts().flat_map(|route| &route.clusters[..]));
+        let of_routes = self.routes.clusters();
         let of_policies = original.clusters.iter();
-        let of_policies = Vec::from_iter(of_policies.filter(|name| !of_routes.contains(name)));
+        let of_policies = of_policies.filter(|name| !of_routes.contains(name));
+        let common = CommonInputs {
+            head,
+            settings: self.settings.clone(),
+            policy_clusters: of_policies.cloned().collect(),
+            extensions: original.extensions.clone(),
+        };
+        let mut built = std::mem::take(&mut self.tables.routes);
+        if self.tables.common != common {
+            self.tables.common = common;
+            built.clear();
+        }
 
         let mut longer = longer_prefixes(&leaves);
         let mut keys = BTreeMap::new();
         for (prefix, indexes) in &leaves {
             let mut identity = longer.remove(prefix).unwrap_or_default();
             identity.extend_from_slice(&switches);
-            let name = self.table_name(&original.name, prefix, &identity);
-            let routes = indexes.iter().map(|index| &self.routes[*index]);
-            let body = self.encode_table(&name, &head, routes.clone());
-            let has_policies = !SlotFilters::named_in(&body).is_empty();
-            let clusters = routes.flat_map(|(_, facts)| &facts.clusters[..]);
-            let clusters = clusters.chain(of_policies.iter().copied().filter(|_| has_policies));
-            let resource = XdsResource::from_body(&*name, body)
-                .with_clusters(clusters.cloned())
-                .with_extensions(original.extensions.iter().cloned());
+            let name: Arc<str> = self.table_name(&original.name, prefix, &identity).into();
             // A key from the first lookup starts with the name of a gateway, so no host selects this one.
             let key = format!("#{}", name.replace(':', "/"));
-            output.upsert(TypeUrl::ScopedRoute, table::scope(&name, &key, &name));
-            names.push(resource.shared_name());
-            output.upsert(TypeUrl::Route, resource);
+            let routes = indexes.iter().map(|index| &all[*index]);
+            let ids = Vec::from_iter(routes.clone().map(|route| route.id));
+            if built.get(&name) != Some(&ids) {
+                output.upsert(TypeUrl::ScopedRoute, table::scope(&name, &key, &name));
+                output.upsert(TypeUrl::Route, self.tables.common.table(&name, routes));
+            }
+            self.tables.routes.insert(name.clone(), ids);
+            names.push(name);
             keys.insert(*prefix, key);
         }
         Some(path_index::encode(&self.settings, &keys, &filters))
@@ -246,55 +268,30 @@ impl LargeHost {
         }
         format!("{name}#{}", XdsResourceVersion::from_body(identity))
     }
+}
 
-    fn encode_table<'a>(
-        &self,
+impl CommonInputs {
+    fn table<'a>(
+        &'a self,
         name: &str,
-        head: &[u8],
-        routes: impl Iterator<Item = &'a KnownRoute>,
-    ) -> Bytes {
+        routes: impl Iterator<Item = &'a HostRoute> + Clone,
+    ) -> XdsResource {
         let mut host = self.settings.to_vec();
-        for (route, _) in routes {
-            wire::append(&mut host, ROUTES, route);
+        for route in routes.clone() {
+            wire::append(&mut host, ROUTES, &route.encoded);
         }
-        let name = RouteConfiguration {
+        let named = RouteConfiguration {
             name: name.to_owned(),
             ..RouteConfiguration::default()
         };
-        let mut body = [&name.encode_to_vec(), head].concat();
+        let mut body = [&named.encode_to_vec(), &*self.head].concat();
         wire::append(&mut body, VIRTUAL_HOSTS, &host);
-        Bytes::from(body.into_boxed_slice())
-    }
-}
-
-/// Decodes the routes that are not in `known`, an earlier version of the list. Returns `None` if the path
-/// cannot select a route.
-fn read_routes(routes: Vec<Bytes>, mut known: &[KnownRoute]) -> Option<Vec<KnownRoute>> {
-    let read = |route: Bytes| {
-        let mut next = known.iter().take(MAX_SKIPPED_ROUTES);
-        let Some(position) = next.position(|(old, _)| *old == route) else {
-            let facts = RouteFacts::new(&route)?;
-            return Some((route, Arc::new(facts)));
-        };
-        let facts = known[position].1.clone();
-        known = &known[position + 1..];
-        Some((route, facts))
-    };
-    routes.into_iter().map(read).collect()
-}
-
-impl RouteFacts {
-    fn new(encoded: &[u8]) -> Option<Self> {
-        let route = RouteSummary::decode(encoded).ok()?;
-        // A CONNECT request has no path.
-        if let Some(PathSpecifier::ConnectMatcher(_)) = route.matcher.as_ref()?.path_specifier {
-            return None;
-        }
-        Some(Self {
-            place: route.tree_route()?,
-            clusters: route.clusters().map(Arc::from).collect(),
-            filters: filters::enabled_by(&route.filter_configs).collect(),
-        })
+        let has_policies = !SlotFilters::named_in(&body).is_empty();
+        let clusters = routes.flat_map(|route| &route.clusters[..]);
+        let clusters = clusters.chain(self.policy_clusters.iter().filter(|_| has_policies));
+        XdsResource::from_body(name, Bytes::from(body.into_boxed_slice()))
+            .with_clusters(clusters.cloned())
+            .with_extensions(self.extensions.iter().cloned())
     }
 }
 

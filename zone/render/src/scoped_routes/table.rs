@@ -18,9 +18,10 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Struct, Value};
 
 use crate::filters::{self, is_configured_by_routes};
+use crate::gateway::MIN_KEPT_ROUTES;
 use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::route_summary::RouteSummary;
+use crate::scoped_routes::host_routes::HostRoutes;
 use crate::scoped_routes::{
     ANY_HOST, FALLBACK_FILTER, PATH_FILTER, PathSplit, SCOPE_KEY_HEADER, scope_key,
 };
@@ -57,11 +58,16 @@ struct Host {
     domains: Vec<String>,
     clusters: BTreeSet<Arc<str>>,
     route_count: usize,
+    /// `None` if the host has few routes.
+    routes: Option<Arc<HostRoutes>>,
     /// Whether the host has no settings that need the whole form.
     can_split: bool,
     /// `None` if the host is in the common route configuration.
     table: Option<Table>,
 }
+
+/// The previous routes of the hosts that have changed, by their domains.
+type KnownRoutes = BTreeMap<Vec<String>, Arc<HostRoutes>>;
 
 /// A route configuration and the scopes that select it.
 #[derive(Clone, Debug)]
@@ -87,9 +93,14 @@ impl SplitRouteTable {
         let same_head = self.head == head;
         let mut previous = std::mem::take(&mut self.hosts);
         let (mut common_hosts, mut common_clusters) = (Vec::new(), Vec::new());
-        for encoded in &hosts {
-            let reused = same_head.then(|| previous.remove(encoded)).flatten();
-            let host = reused.unwrap_or_else(|| Host::new(original, &head, encoded));
+        let reuse = |encoded| same_head.then(|| previous.remove(encoded)).flatten();
+        let reused = Vec::from_iter(hosts.iter().map(reuse));
+        let mut known: KnownRoutes = previous
+            .values_mut()
+            .filter_map(|host| Some((host.domains.clone(), host.routes.take()?)))
+            .collect();
+        for (encoded, reused) in hosts.iter().zip(reused) {
+            let host = reused.unwrap_or_else(|| Host::new(original, &head, encoded, &mut known));
             if host.table.is_none() {
                 wire::append(&mut common_hosts, VIRTUAL_HOSTS, encoded);
                 common_clusters.extend(host.clusters.iter().cloned());
@@ -141,17 +152,16 @@ impl SplitRouteTable {
 }
 
 impl Host {
-    fn new(original: &XdsResource, head: &[u8], encoded: &Bytes) -> Self {
-        let fields = HostFields::new(encoded);
+    fn new(original: &XdsResource, head: &[u8], encoded: &[u8], known: &mut KnownRoutes) -> Self {
+        // A copy, because the kept routes of each host would hold another version of the whole body.
+        let fields = HostFields::new(&Bytes::copy_from_slice(encoded));
         let host = fields.decode_settings();
-        let routes = fields.routes.iter();
-        let routes =
-            Vec::from_iter(routes.map(|route| RouteSummary::decode(&**route).unwrap_or_default()));
         let domains = Vec::from_iter(host.domains.iter().map(|name| name.to_ascii_lowercase()));
+        let mut routes = Arc::unwrap_or_clone(known.remove(&domains).unwrap_or_default());
+        routes.update(fields.routes);
         let mirrors = host.request_mirror_policies.iter();
-        let names = routes.iter().flat_map(RouteSummary::clusters);
-        let names = BTreeSet::from_iter(names.chain(mirrors.map(|mirror| &*mirror.cluster)));
-        let mut clusters: BTreeSet<Arc<str>> = names.into_iter().map(Arc::from).collect();
+        let mut clusters = BTreeSet::from_iter(routes.clusters().into_iter().cloned());
+        clusters.extend(mirrors.map(|mirror| Arc::from(&*mirror.cluster)));
         if SlotFilters::named_in(encoded).restricts() {
             // Finding these in the filters' configuration would be slow, and a superset only waits longer.
             let of_policies = original
@@ -163,7 +173,8 @@ impl Host {
         Self {
             table: Table::of_host(original, head, encoded, &domains, clusters.iter().cloned()),
             can_split: can_split_host(&host, &routes),
-            route_count: routes.len(),
+            route_count: routes.list.len(),
+            routes: (routes.list.len() >= MIN_KEPT_ROUTES).then(|| Arc::new(routes)),
             domains,
             clusters,
         }
@@ -182,12 +193,8 @@ impl Table {
         if domains.is_empty() || domains.iter().any(|name| name.contains(['*', ':', '['])) {
             return None;
         }
-        let mut fields = head.to_vec();
-        wire::append(
-            &mut fields,
-            VIRTUAL_HOSTS,
-            &[host, &found_marker()].concat(),
-        );
+        let (mut header, marker) = (Vec::new(), found_marker());
+        wire::append_header(&mut header, VIRTUAL_HOSTS, host.len() + marker.len());
         // The listener enables all filters for the requests that need a second lookup. Other requests pay
         // only for those that their route or virtual host configures.
         let used = SlotFilters::named_in(host);
@@ -200,8 +207,9 @@ impl Table {
             .collect();
         let config = filter_config::disabled().encode_to_vec();
         let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
-        fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
-        Some(Self::new(original, domains, fields, clusters))
+        let configs = wire::encode_map(FILTER_CONFIG_FIELD, configs);
+        let fields = [head, &header, host, &marker, &configs];
+        Some(Self::new(original, domains, &fields, clusters))
     }
 
     /// Builds the part of `original` for the hosts that have none of their own.
@@ -212,14 +220,14 @@ impl Table {
         clusters: impl IntoIterator<Item = Arc<str>>,
     ) -> Self {
         let domains = [ANY_HOST.to_owned()];
-        Self::new(original, &domains, [head, hosts].concat(), clusters)
+        Self::new(original, &domains, &[head, hosts], clusters)
     }
 
     /// Builds the part of `original` for `domains`, from its encoded fields other than the name.
     fn new(
         original: &XdsResource,
         domains: &[String],
-        fields: Vec<u8>,
+        fields: &[&[u8]],
         clusters: impl IntoIterator<Item = Arc<str>>,
     ) -> Self {
         let first = domains.first().map_or(ANY_HOST, String::as_str);
@@ -229,8 +237,8 @@ impl Table {
             request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
             ..RouteConfiguration::default()
         };
-        // A copy, because the allocator keeps up to twice the size of a buffer that shrinks.
-        let body = [fields, extra_fields.encode_to_vec()].concat();
+        let extra_fields = extra_fields.encode_to_vec();
+        let body = [fields, &[&*extra_fields]].concat().concat();
         let scopes = domains.iter().map(|host| scope_key(&original.name, host));
         let scopes = scopes.map(|key| scope(&key, &key, &name)).collect();
         let resource = XdsResource::from_body(name, Bytes::from(body))
@@ -350,7 +358,7 @@ impl HostFields {
         for field in wire::fields(host) {
             match field.tag {
                 ROUTES => routes.push(field.content),
-                _ => settings.extend_from_slice(&field.raw),
+                _ => settings.extend_from_slice(field.raw),
             }
         }
         let settings = Bytes::from(settings);
@@ -370,7 +378,7 @@ pub(super) fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
         match field.tag {
             NAME_FIELD => {}
             VIRTUAL_HOSTS => hosts.push(field.content),
-            _ => head.extend_from_slice(&field.raw),
+            _ => head.extend_from_slice(field.raw),
         }
     }
     (head, hosts)
@@ -387,16 +395,11 @@ fn can_split_head(head: &RouteConfiguration) -> bool {
         && head.request_mirror_policies.is_empty()
 }
 
-/// Like [`can_split_head`], for a virtual host. An internal redirect looks up a route after the
-/// scope key has been removed.
-///
-/// Envoy decides which filters and upgrades are enabled from the first route lookup, which finds no
-/// route if [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable no upgrades, and
-/// only the filters that can run for every request.
-fn can_split_host(host: &VirtualHost, routes: &[RouteSummary]) -> bool {
-    let filters = routes.iter().flat_map(|route| &route.filter_configs);
-    let mut filters = filters.chain(&host.typed_per_filter_config);
+/// Like [`can_split_head`], for a virtual host. The first route lookup does not find it if
+/// [`FALLBACK_FILTER`] is needed.
+fn can_split_host(host: &VirtualHost, routes: &HostRoutes) -> bool {
+    let mut filters = host.typed_per_filter_config.iter();
     host.matcher.is_none()
         && filters.all(|(name, config)| is_configured_by_routes(name, config))
-        && !routes.iter().any(RouteSummary::has_upgrades_or_redirects)
+        && routes.list.iter().all(|route| route.can_split)
 }

@@ -20,7 +20,7 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
     let is_protected = |encoded: &[u8]| (SlotFilters::named_in(encoded) & filters).restricts();
     let body = wire::rewrite_fields(&table.body, &[VIRTUAL_HOSTS], |host| {
         let mut others = wire::fields(host).filter(|field| field.tag != ROUTES);
-        if others.any(|field| is_protected(&field.raw)) {
+        if others.any(|field| is_protected(field.raw)) {
             let host = VirtualHost::decode(host.clone()).ok()?;
             let closed = VirtualHost {
                 name: host.name,

@@ -1,34 +1,35 @@
 //! Reads and edits encoded protobuf messages field by field. Unchanged fields are copied byte for
 //! byte without being decoded.
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use super::append;
 
 /// A field of an encoded message.
-pub(crate) struct EncodedField {
+pub(crate) struct EncodedField<'a> {
     pub(crate) tag: u32,
     /// The complete field, including its key.
-    pub(crate) raw: Bytes,
+    pub(crate) raw: &'a [u8],
     /// The payload of a length-delimited field. Empty for other wire types.
     pub(crate) content: Bytes,
 }
 
 /// Iterates over the fields of an encoded message. Stops at the first malformed field.
-pub(crate) fn fields(message: &Bytes) -> impl Iterator<Item = EncodedField> {
-    let mut rest = message.clone();
+pub(crate) fn fields(message: &Bytes) -> impl Iterator<Item = EncodedField<'_>> {
+    // Reading from a slice changes no reference count.
+    let mut rest = &**message;
     std::iter::from_fn(move || {
-        let start = rest.clone();
+        let start = message.len() - rest.len();
         let (tag, kind) = decode_key(&mut rest).ok()?;
         let content = if kind == WireType::LengthDelimited {
             let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
-            (length <= rest.remaining()).then(|| rest.split_to(length))?
+            message.slice_ref(rest.split_off(..length)?)
         } else {
             skip_field(kind, tag, &mut rest, DecodeContext::default()).ok()?;
             Bytes::new()
         };
-        let raw = start.slice(..start.len() - rest.len());
+        let raw = &message[start..message.len() - rest.len()];
         Some(EncodedField { tag, raw, content })
     })
 }

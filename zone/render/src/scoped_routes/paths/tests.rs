@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
-use torii_proto::envoy::config::route::v3::route_match::ConnectMatcher;
+use torii_proto::envoy::config::route::v3::route_match::{ConnectMatcher, PathSpecifier};
 use torii_proto::envoy::config::route::v3::{Route, RouteAction, RouteMatch, VirtualHost};
 
 use super::*;
@@ -82,6 +82,16 @@ fn change_of_one_route_changes_one_small_table() {
     let clusters = &after.get(TypeUrl::Route, table).unwrap().clusters;
     assert_eq!(clusters.len(), 111);
     assert!(names(&convert(&mut tables, services(999))).is_empty());
+}
+
+#[test]
+fn change_of_host_settings_reaches_all_tables() {
+    let mut tables = ScopedRouteTables::new(SMALL);
+    let mut host = services(200);
+    convert(&mut tables, host.clone());
+    host.response_headers_to_remove.push("server".to_owned());
+    let fresh = convert(&mut ScopedRouteTables::new(SMALL), host.clone());
+    assert_eq!(convert(&mut tables, host), fresh);
 }
 
 #[test]
