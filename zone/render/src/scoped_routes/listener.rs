@@ -12,6 +12,7 @@
 //! the last lookup must reject it.
 
 use std::collections::BTreeSet;
+use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -199,15 +200,14 @@ fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
 
 /// Quotes a user's text for use in a script.
 pub(super) fn lua_string(text: &str) -> String {
-    let escaped: String = text
-        .bytes()
-        .map(|byte| {
-            if byte.is_ascii_alphanumeric() || b"/._-*#".contains(&byte) {
-                char::from(byte).to_string()
-            } else {
-                format!("\\{byte:03}")
-            }
-        })
-        .collect();
+    let mut escaped = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"/._-*#".contains(&byte) {
+            escaped.push(byte.into());
+        } else {
+            // Writing to a string cannot fail.
+            let _ = write!(escaped, "\\{byte:03}");
+        }
+    }
     format!("'{escaped}'")
 }
