@@ -201,15 +201,24 @@ impl ServiceCatalog {
         route: &ResourceIdentity,
         zone: &str,
     ) -> Result<Tags, String> {
-        let target = &backend.target;
-        let mut tags = target.tags.clone();
-        let service = match backend.is_resource() {
-            true => self.find(backend, route, zone)?.service.to_string(),
-            false if target.name.is_empty() => return Err("the backend has no name".to_owned()),
-            false => target.name.clone(),
-        };
-        tags.insert(SERVICE.to_owned(), service);
+        let service = self.resolve_service(backend, route, zone)?;
+        let mut tags = backend.target.tags.clone();
+        tags.insert(SERVICE.to_owned(), service.to_owned());
         Ok(tags)
+    }
+
+    /// Like [`Self::resolve`], but returns only the name of the service.
+    pub(crate) fn resolve_service<'a>(
+        &'a self,
+        backend: &'a BackendRef,
+        route: &ResourceIdentity,
+        zone: &str,
+    ) -> Result<&'a str, String> {
+        match backend.is_resource() {
+            true => Ok(&self.find(backend, route, zone)?.service),
+            false if backend.target.name.is_empty() => Err("the backend has no name".to_owned()),
+            false => Ok(&backend.target.name),
+        }
     }
 
     /// Returns the zone of the MeshService that a backend resolves to, if that is another zone although

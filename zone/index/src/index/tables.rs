@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torii_gateway_api::ResolvedGateway;
 use torii_gateway_api::edge::MeshEdgePolicies;
 use torii_resource::gateway_api::NamespacedName;
-use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::tags::Tags;
 use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
 
 use crate::access::BackendAccess;
@@ -115,11 +115,15 @@ impl Tables {
     ) -> BTreeSet<Arc<str>> {
         let services = routes.flat_map(|route| {
             route.backends.iter().filter_map(|backend| {
-                let tags = self.catalog.resolve(backend, &route.identity, &self.zone);
-                Some(Arc::from(tags.ok()?.get(SERVICE)?.as_str()))
+                self.catalog
+                    .resolve_service(backend, &route.identity, &self.zone)
+                    .ok()
             })
         });
-        services.collect()
+        BTreeSet::from_iter(services)
+            .into_iter()
+            .map(Arc::from)
+            .collect()
     }
 
     /// Builds the upstream view of the referenced services for a proxy with these tag sets.
