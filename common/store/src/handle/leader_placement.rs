@@ -3,6 +3,8 @@
 //! In both cases the leader still sends heartbeats, so no election would replace it. With a full
 //! disk, it rejects every write. If its link to a follower is down but a third node reaches both,
 //! that follower receives no entries and cannot serve its clients.
+//!
+//! A leader that stays also finishes any membership change that was interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -33,6 +35,11 @@ pub(super) async fn run(inner: Weak<Inner>) {
             && let Err(error) = store.transfer_leader(target).await
         {
             tracing::debug!(%error, target, "leadership transfer failed");
+        }
+        if store.is_leader()
+            && let Err(error) = store.resume_change().await
+        {
+            tracing::debug!(%error, "failed to finish an interrupted membership change");
         }
         drop(store);
         sleep(interval).await;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::rt::WatchReceiver as _;
 use openraft::{ChangeMembers, ServerState};
 use tokio::sync::MutexGuard;
 use tokio::time::timeout;
@@ -63,6 +64,22 @@ impl Store {
             self.finish_change(pending).await?;
         }
         self.change_members(voters.into()).await
+    }
+
+    /// Finishes a change that was interrupted during joint consensus, if there is one. openraft would
+    /// keep requiring a quorum of both the old and the new voters until the next change.
+    pub(super) async fn resume_change(&self) -> Result<(), Error> {
+        let metrics = self.inner.raft.server_metrics();
+        let members = metrics.borrow_watched().membership_config.clone();
+        let is_joint = members.membership().get_joint_config().len() > 1;
+        if !is_joint || self.inner.reconfig_lock.try_lock().is_err() {
+            return Ok(());
+        }
+        let _guard = self.lock_reconfig().await?;
+        match self.pending_voters().await? {
+            Some(pending) => self.change_members(pending.into()).await,
+            None => Ok(()),
+        }
     }
 
     /// Finishes the interrupted change to the voters `pending`. Fails if that removes this node.

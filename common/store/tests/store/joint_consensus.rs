@@ -105,3 +105,9 @@ async fn removing_learners_completes_interrupted_removal() {
     let change = async |leader: Store| leader.remove_learners(BTreeSet::new()).await;
     removal.assert_completed_by(change).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_completes_interrupted_removal_without_another_change() {
+    let removal = InterruptedRemoval::start().await;
+    removal.assert_completed_by(async |_| Ok(())).await;
+}
