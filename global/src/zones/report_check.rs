@@ -1,5 +1,7 @@
 //! Checks the status reports of one stream before they are stored and sent to other nodes. Pure.
 
+mod memory;
+
 use std::collections::BTreeMap;
 
 use prost::Message as _;
@@ -10,6 +12,8 @@ use torii_proto::torii::status::v1::{Problem, ProxyReport, Severity, ZoneReport}
 
 /// Maximum size of a zone's proxies, and of its Gateway API statuses, over all reports, in MiB.
 const MAX_TOTAL_MIB: usize = 32;
+/// How many bytes of [`memory`] count as one encoded byte. An entry has the larger of the two sizes.
+const MEMORY_PER_BYTE: usize = 4;
 /// How far a zone's clock may be ahead, in milliseconds. A proxy keeps its connection time after a
 /// clock is corrected, so an error such as a wrong time zone must be within this limit.
 const MAX_CLOCK_SKEW_MS: u64 = 24 * 60 * 60 * 1000;
@@ -93,23 +97,35 @@ impl ReportChecker {
             proxies.set(&[id], None);
         }
         for proxy in &report.proxies {
-            proxies.set(&[&proxy.id], Some(proxy.encoded_len()));
+            let decoded = memory::of_proxy(proxy) / MEMORY_PER_BYTE;
+            proxies.set(&[&proxy.id], Some(proxy.encoded_len().max(decoded)));
         }
-        let mut largest = proxies.total;
+        // The next report replaces its other lists, so they do not add up.
+        let mut largest = proxies
+            .total
+            .max(memory::of_report(report) / MEMORY_PER_BYTE);
         if let Some(changes) = &mut report.gateway_api {
             let objects = continue_or_restart(&mut self.objects, &mut changes.full);
+            let status_size =
+                |json: &[u8]| json.len().max(memory::of_status(json) / MEMORY_PER_BYTE);
+            let mut shared_sizes = BTreeMap::new();
             for object in &changes.objects {
                 // A shared status counts for each object, because other nodes get a copy for each.
-                let shared = shared_status(changes, object).map_or(0, <[u8]>::len);
+                let shared = *shared_sizes
+                    .entry(object.status_number)
+                    .or_insert_with(|| shared_status(changes, object).map_or(0, status_size));
                 let has_status = shared > 0 || !object.status.is_empty();
-                let size = has_status.then(|| object.encoded_len() + shared);
+                let decoded =
+                    (size_of_val(object) + memory::of_status(&object.status)) / MEMORY_PER_BYTE;
+                let size = has_status.then(|| object.encoded_len().max(decoded) + shared);
                 objects.set(&[&object.kind, &object.namespace, &object.name], size);
             }
             largest = largest.max(objects.total);
         }
         if largest > MAX_TOTAL_MIB << 20 {
             return Err(format!(
-                "the reports add up to more than {MAX_TOTAL_MIB} MiB"
+                "the reports add up to more than {MAX_TOTAL_MIB} MiB, or to more than {} MiB when decoded: split the zone",
+                MAX_TOTAL_MIB * MEMORY_PER_BYTE
             ));
         }
         Ok(())
@@ -185,6 +201,53 @@ mod tests {
                 .is_ok()
         });
         assert_eq!(accepted, [true, false]);
+    }
+
+    /// Returns a list that takes three quarters of the allowed memory, but is short when encoded.
+    fn empty_entries<T: Clone + Default>() -> Vec<T> {
+        vec![T::default(); (96 << 20) / size_of::<T>()]
+    }
+
+    #[test]
+    fn empty_entries_of_one_report_count_with_their_memory() {
+        let mut report = ZoneReport {
+            proxies: empty_entries(),
+            problems: empty_entries(),
+            ..ZoneReport::default()
+        };
+        let checked = ReportChecker::default().check(&mut report, (1, 1), 0);
+        assert!(checked.is_err());
+    }
+
+    #[test]
+    fn empty_entries_add_up_over_partial_reports() {
+        let edits: [fn(&mut ZoneReport, &str); 2] = [
+            |report, name| {
+                report.proxies.push(ProxyReport {
+                    id: name.to_owned(),
+                    rejections: empty_entries(),
+                    ..ProxyReport::default()
+                });
+            },
+            |report, name| {
+                let changes = report.gateway_api.get_or_insert_default();
+                let addresses = vec!["{}"; 1 << 20].join(",");
+                changes.objects.push(GatewayApiObject {
+                    name: name.to_owned(),
+                    status: format!(r#"{{"addresses":[{addresses}]}}"#).into_bytes(),
+                    ..GatewayApiObject::default()
+                });
+            },
+        ];
+        for edit in edits {
+            let mut checker = ReportChecker::default();
+            let accepted = ["a", "b"].map(|name| {
+                let mut report = ZoneReport::default();
+                edit(&mut report, name);
+                checker.check(&mut report, (1, 1), 0).is_ok()
+            });
+            assert_eq!(accepted, [true, false]);
+        }
     }
 
     #[test]
