@@ -92,9 +92,11 @@ pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
 /// Decodes a parsed spec, whether it is written, stored or received over KDS.
 pub(crate) fn from_value<K: JsonKind + ?Sized>(spec: &Value) -> Result<K::Spec, Violations> {
     let kind = registry::by_name(K::DESCRIPTOR.name);
-    if let Some(path) = kind.and_then(|kind| walk::list_for_object(kind.json_shape(), spec)) {
+    if let Some((path, reason)) =
+        kind.and_then(|kind| walk::ambiguous_value(kind.json_shape(), spec))
+    {
         let mut violations = Violations::new();
-        violations.add(format!("spec{path}"), "must be an object, not a list");
+        violations.add(format!("spec{path}"), reason);
         return Err(violations);
     }
     serde_path_to_error::deserialize(spec).map_err(|error| {

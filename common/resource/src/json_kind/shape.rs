@@ -15,6 +15,8 @@ pub(crate) struct Shape {
     /// The values of a map.
     values: Option<Box<Self>>,
     items: Option<Box<Self>>,
+    /// Whether the value is one of several fixed strings.
+    pub(super) is_enum: bool,
     /// See [`stored_default`].
     pub(super) default: Option<Value>,
 }
@@ -24,6 +26,7 @@ static ANY: Shape = Shape {
     fields: None,
     values: None,
     items: None,
+    is_enum: false,
     default: None,
 };
 
@@ -39,6 +42,7 @@ impl Shape {
                 .map(|fields| fields.iter().map(field).collect()),
             values: part("additionalProperties"),
             items: part("items"),
+            is_enum: is_enum(own),
             default: stored_default(schema).cloned(),
         }
     }
@@ -58,8 +62,9 @@ impl Shape {
         self.items.as_deref().unwrap_or(&ANY)
     }
 
-    /// Returns whether a JSON text has no `null`, no unknown field and no list in the place of an
-    /// object. This builds no tree, so it is several times faster than finding those.
+    /// Returns whether a JSON text has no `null`, no unknown or reserved field and no
+    /// [ambiguous value](super::walk::ambiguous_value). This builds no tree,
+    /// so it is several times faster than finding those.
     pub(super) fn is_regular(&self, text: &[u8]) -> bool {
         let mut reader = serde_json::Deserializer::from_slice(text);
         let checked = Regular(self).deserialize(&mut reader);
@@ -73,6 +78,13 @@ fn non_null(schema: &Value) -> &Value {
         Some([value, null]) if null["type"] == "null" => value,
         _ => schema,
     }
+}
+
+fn is_enum(schema: &Value) -> bool {
+    let variants = schema["oneOf"].as_array();
+    schema["const"].is_string()
+        || schema["enum"][0].is_string()
+        || variants.is_some_and(|all| all.iter().all(is_enum))
 }
 
 /// Returns the default that is stored for a missing field. Zero values are implied.
@@ -132,6 +144,9 @@ impl<'de> Visitor<'de> for Regular<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        if self.0.is_enum {
+            return Err(A::Error::custom("an object in the place of a string"));
+        }
         // A key with an escape sequence cannot be borrowed, and so counts as irregular.
         while let Some(name) = entries.next_key::<&str>()? {
             let shape = match &self.0.fields {

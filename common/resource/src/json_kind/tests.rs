@@ -121,3 +121,15 @@ fn value_may_look_like_reserved_key() {
     let spec = json!({"extra": "$serde_json::private::Unused"});
     assert_eq!(parse(spec.to_string().as_bytes()), Ok(spec));
 }
+
+#[test]
+fn object_for_enum_is_rejected_in_flattened_fields() {
+    let backend = json!({"kind": {"MeshService": {}}, "name": "app"});
+    let rule = json!({"default": {"backendRefs": [backend]}});
+    let spec = json!({"to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]});
+    let violations = crate::kinds::MeshHTTPRoute::decode(spec.to_string().as_bytes()).unwrap_err();
+    assert_eq!(
+        violations.to_string(),
+        "spec.to[0].rules[0].default.backendRefs[0].kind: must be a string, not an object"
+    );
+}

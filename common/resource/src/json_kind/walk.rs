@@ -51,20 +51,27 @@ pub(super) fn set_defaults(shape: &Shape, value: &mut Value) {
     }
 }
 
-/// Returns the path of the first list in the place of an object.
+/// Returns the path of the first list in the place of an object, or object in the place of an enum, and
+/// the reason to reject it.
 ///
-/// Serde would assign its items to the fields in order. The checks that look up fields by name, such
-/// as those of roles and namespaces, would then miss values that take effect.
-pub(super) fn list_for_object(shape: &Shape, value: &Value) -> Option<String> {
+/// Serde would assign the items to the fields in order, and take the key as the variant. The checks that
+/// look up fields by name, such as those of roles and namespaces, would then miss values that take effect.
+pub(super) fn ambiguous_value(shape: &Shape, value: &Value) -> Option<(String, &'static str)> {
     match value {
-        Value::Array(_) if shape.fields.is_some() => Some(String::new()),
+        Value::Array(_) if shape.fields.is_some() => {
+            Some((String::new(), "must be an object, not a list"))
+        }
+        Value::Object(_) if shape.is_enum => {
+            Some((String::new(), "must be a string, not an object"))
+        }
         Value::Array(items) => items.iter().enumerate().find_map(|(index, item)| {
-            let path = list_for_object(shape.items(), item)?;
-            Some(format!("[{index}]{path}"))
+            let (path, reason) = ambiguous_value(shape.items(), item)?;
+            Some((format!("[{index}]{path}"), reason))
         }),
         Value::Object(fields) => fields.iter().find_map(|(name, field)| {
-            let path = list_for_object(shape.field(name).unwrap_or_else(|| shape.values()), field)?;
-            Some(format!(".{name}{path}"))
+            let shape = shape.field(name).unwrap_or_else(|| shape.values());
+            let (path, reason) = ambiguous_value(shape, field)?;
+            Some((format!(".{name}{path}"), reason))
         }),
         _ => None,
     }
