@@ -18,6 +18,8 @@ const BATCH_SIZE: usize = 200;
 /// The zone counts as idle if it uses less than `IDLE_CPU_SHARE` of a core for this long.
 const IDLE_WINDOW: Duration = Duration::from_secs(4);
 const IDLE_CPU_SHARE: f64 = 0.03;
+/// What each sidecar adds to that share, for the HTTP/2 pings of its connection.
+const PING_CPU_SHARE: f64 = 0.000_05;
 /// Number of sidecars of each Service in a [`ConnectedMesh`].
 pub const REPLICAS: usize = 10;
 /// Timeout for every wait. An unoptimized zone takes minutes to configure the sidecars.
@@ -77,7 +79,7 @@ impl SidecarZone {
             let before = cpu_seconds(self.pid)?;
             tokio::time::sleep(IDLE_WINDOW).await;
             let share = (cpu_seconds(self.pid)? - before) / IDLE_WINDOW.as_secs_f64();
-            if share < IDLE_CPU_SHARE {
+            if share < IDLE_CPU_SHARE + PING_CPU_SHARE * self.clients.len() as f64 {
                 return Ok(share);
             }
         }
