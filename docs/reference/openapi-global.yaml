@@ -17981,7 +17981,7 @@ paths:
       summary: Shows what applying resources would do to the gateways, and writes nothing.
       description: |-
         The body and the owner are those of `PUT /torii/resources`. The caller must be allowed to write the
-        resources, or to read everything but secrets.
+        resources, or to read everything but secrets. Only a writer may plan a MeshProxyPatch or a ProxyTemplate.
       operationId: planResources
       parameters:
       - name: replay

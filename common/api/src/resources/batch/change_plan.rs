@@ -12,12 +12,15 @@ use tokio::sync::Semaphore;
 use torii_api_types::parameters::OwnerParameters;
 use torii_api_types::plan::{Plan, PlanEffects, PlanParameters};
 use torii_auth::{AccessVerb, Action, Target};
+use torii_resource::kinds::{MeshProxyPatch, ProxyTemplate};
+use torii_resource::{JsonKind as _, Kind as _};
 use torii_runtime::clock;
 use torii_store::{Batch, View};
 
 use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
 use crate::authn::authz::reports::ReportFilter;
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::write::{self, BatchError};
 use crate::resources::{edge_policies, kuma_zones};
 use crate::server::http_errors::RequestRejection;
@@ -75,7 +78,7 @@ impl fmt::Debug for Planner {
 /// Shows what applying resources would do to the gateways, and writes nothing.
 ///
 /// The body and the owner are those of `PUT /torii/resources`. The caller must be allowed to write the
-/// resources, or to read everything but secrets.
+/// resources, or to read everything but secrets. Only a writer may plan a MeshProxyPatch or a ProxyTemplate.
 #[utoipa::path(
     post, path = "/torii/plan", operation_id = "planResources", tag = "Changes",
     params(PlanParameters, OwnerParameters),
@@ -107,6 +110,13 @@ pub(crate) async fn plan(
         let hint = "requires permission to write it or, without the Envoy configuration, a rule that allows access READ without limits";
         return Err(Problem::from(permissions.denied("plan this change", hint)).into());
     }
+    if !admitted.can_write
+        && let Some(patch) = batch.intents.iter().find(|intent| is_patch(intent))
+    {
+        let hint = "requires permission to write the whole change, because a patch can read the secrets in a proxy's configuration";
+        let action = format!("plan a change of {}", patch.key());
+        return Err(Problem::from(permissions.denied(&action, hint)).into());
+    }
 
     let (results, before) = (admitted.results(), admitted.view);
     let outcomes = results.iter().map(|result| (&result.key, result.outcome));
@@ -137,6 +147,16 @@ pub(crate) async fn plan(
         filter.plan(&mut effects);
     }
     Ok(json::response(StatusCode::OK, &Plan { resources, effects }))
+}
+
+/// Returns whether the intent supplies operations that a zone runs on unmasked configuration. Even
+/// their success or failure tells something about a secret.
+fn is_patch(intent: &WriteIntent) -> bool {
+    let kinds = [
+        MeshProxyPatch::DESCRIPTOR.name,
+        ProxyTemplate::DESCRIPTOR.name,
+    ];
+    matches!(intent.op, WriteOp::Put(_)) && kinds.contains(&intent.key().kind.as_str())
 }
 
 fn authorized_parameters(request: &AuthenticatedRequest) -> Result<PlanParameters, Problem> {
