@@ -60,10 +60,19 @@ impl MessageChange {
         }
         // The slower parser also accepts durations such as `5m`.
         let body = descriptor::from_json(message, &json);
-        body.or_else(|_| envoy::parse_message(message, &json.to_string()))
-            .map(Some)
-            .map_err(|error| without_values(&error))
+        match body.or_else(|_| envoy::parse_message(message, &json.to_string())) {
+            Ok(body) => Ok(Some(body)),
+            // The parser quotes values, and viewers can read the problems of a patch.
+            Err(_) if operations.iter().any(takes_existing_value) => Err(format!(
+                "the result is not a valid {message}. The cause is hidden because a copied or moved value can be a secret: to see it, use add with a value"
+            )),
+            Err(error) => Err(without_values(&error)),
+        }
     }
+}
+
+fn takes_existing_value(operation: &PatchOperation) -> bool {
+    matches!(operation, PatchOperation::Copy(_) | PatchOperation::Move(_))
 }
 
 /// Removes the long quoted texts from a parser's error, because a patch may contain a private key.
@@ -262,6 +271,18 @@ mod tests {
         let missing = |op| patched(json!({}), json!({ "op": op, "path": "/a", "value": 1 }));
         assert_eq!(missing("remove"), Ok(json!({})));
         assert!(missing("replace").unwrap_err().contains("'/a'"));
+    }
+
+    #[test]
+    fn error_omits_values_of_the_configuration() {
+        const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
+        let body = descriptor::from_json(CLUSTER, &json!({ "name": "marker" })).unwrap();
+        for op in ["copy", "move"] {
+            let operation = json!({ "op": op, "from": "/name", "path": "/lbPolicy" });
+            let change = MessageChange::Json(vec![serde_json::from_value(operation).unwrap()]);
+            let error = change.apply(CLUSTER, &body).unwrap_err();
+            assert!(!error.contains("marker"), "{error}");
+        }
     }
 
     #[test]
