@@ -18,6 +18,7 @@ mod http_route;
 mod meta;
 mod policy;
 mod reference;
+mod route_regexes;
 pub mod status;
 mod stream_route;
 mod supporting;

@@ -2,6 +2,7 @@
 
 use super::{BackendRef, Filter, NamespaceSelection};
 use crate::hostname::covers;
+use crate::re2;
 
 /// Returns the narrower of two normalized hostnames if the other covers it.
 pub fn intersection<'a, T: AsRef<str>>(a: &'a T, b: &'a T) -> Option<&'a T> {
@@ -32,6 +33,17 @@ pub fn selects_namespace(
 /// Returns the weight of a backend. One with weight 0 gets no requests.
 pub fn weight(backend: &BackendRef) -> u32 {
     backend.weight.unwrap_or(1)
+}
+
+/// Checks the regular expression of a match.
+///
+/// # Errors
+/// Returns why Envoy would reject it.
+pub fn check_regex(pattern: &str) -> Result<(), String> {
+    if pattern.is_empty() {
+        return Err("the regular expression cannot be empty".to_owned());
+    }
+    re2::check(pattern).map_err(|cause| format!("invalid RE2 expression: {cause}"))
 }
 
 /// Finds an edit of the Host header, which makes a rule invalid. Returns its path in the filter, and

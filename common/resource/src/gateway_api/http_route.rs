@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{BackendRef, ObjectRef, ParentRef, descriptor};
+use super::{BackendRef, ObjectRef, ParentRef, descriptor, route_regexes};
 use crate::json_kind::{self, JsonKind};
-use crate::kind::Descriptor;
+use crate::kind::{AdmissionContext, Descriptor};
 use crate::violation::Violations;
 
 /// Routes HTTP requests from listeners to backends.
@@ -27,6 +27,10 @@ impl JsonKind for HTTPRoute {
 
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("HTTPRoute", "httproutes", &[]);
+
+    fn validate_strict(spec: &Self, _: &AdmissionContext<'_>) -> Violations {
+        route_regexes::check_http(spec)
+    }
 
     fn decode(spec: &[u8]) -> Result<Self, Violations> {
         json_kind::decode_directly::<Self>(spec)
@@ -299,6 +303,10 @@ impl JsonKind for GRPCRoute {
 
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("GRPCRoute", "grpcroutes", &[]);
+
+    fn validate_strict(spec: &Self, _: &AdmissionContext<'_>) -> Violations {
+        route_regexes::check_grpc(spec)
+    }
 
     fn decode(spec: &[u8]) -> Result<Self, Violations> {
         json_kind::decode_directly::<Self>(spec)

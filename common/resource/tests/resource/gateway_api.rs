@@ -133,6 +133,46 @@ fn objects_from_api_server_are_stored_as_they_are() {
 }
 
 #[test]
+fn invalid_regular_expression_is_rejected_unless_from_api_server() {
+    let invalid = "type: RegularExpression, value: '/a(?!b)'";
+    let call = |field| format!("method: {{type: RegularExpression, {field}: '('}}");
+    for (kind, condition, field) in [
+        ("HTTPRoute", format!("path: {{{invalid}}}"), "path.value"),
+        (
+            "HTTPRoute",
+            "path: {type: RegularExpression, value: ''}".to_owned(),
+            "path.value",
+        ),
+        (
+            "HTTPRoute",
+            format!("headers: [{{name: a, {invalid}}}]"),
+            "headers[0].value",
+        ),
+        (
+            "HTTPRoute",
+            format!("queryParams: [{{name: a, {invalid}}}]"),
+            "queryParams[0].value",
+        ),
+        (
+            "GRPCRoute",
+            format!("headers: [{{name: a, {invalid}}}]"),
+            "headers[0].value",
+        ),
+        ("GRPCRoute", call("service"), "method.service"),
+        ("GRPCRoute", call("method"), "method.method"),
+    ] {
+        let spec = format!("{{rules: [{{}}, {{matches: [{{{condition}}}]}}]}}");
+        let error = store(&object(kind, "name: a", &spec), &zone()).unwrap_err();
+        let path = format!("spec.rules[1].matches[0].{field}: ");
+        assert!(error.contains(&path), "{error}");
+        let copied = format!(
+            "{{type: {kind}, name: a.b, labels: {{torii.io/generation: '1'}}, spec: {spec}}}"
+        );
+        store(&copied, &zone()).unwrap();
+    }
+}
+
+#[test]
 fn errors_name_the_field_and_the_fix() {
     let route = |spec| object("HTTPRoute", "name: a", spec);
     let cases = [

@@ -3,7 +3,7 @@
 
 use torii_ir::header::validate_text;
 use torii_ir::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
-use torii_resource::{gateway_api as api, re2};
+use torii_resource::gateway_api::{self as api, acceptance::check_regex};
 
 use crate::model::ResolvedMatch;
 
@@ -105,10 +105,7 @@ fn without_anchors(pattern: &str) -> &str {
 }
 
 fn regex(pattern: String, field: &str) -> Result<String, String> {
-    if pattern.is_empty() {
-        return Err(format!("{field}: the regular expression cannot be empty"));
-    }
-    re2::check(&pattern).map_err(|cause| format!("{field}: invalid RE2 expression: {cause}"))?;
+    check_regex(&pattern).map_err(|cause| format!("{field}: {cause}"))?;
     Ok(pattern)
 }
 
