@@ -215,7 +215,7 @@ pub struct ResolvedRule {
     /// The name by which a policy selects the rule.
     pub name: Option<Box<str>>,
     /// The valid matches. One that cannot be evaluated, such as an invalid regular expression, is
-    /// missing.
+    /// missing. In a protected rule it is replaced with a wider one, and the rule is invalid.
     pub matches: Vec<ResolvedMatch>,
     /// If true, only the name, the matches and the policies are set, and requests that match fail with 500.
     pub is_invalid: bool,

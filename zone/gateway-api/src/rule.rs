@@ -3,11 +3,12 @@
 
 mod filter;
 mod matches;
+mod widen;
 
 use std::time::Duration;
 
 use torii_resource::duration::parse_nanos;
-use torii_resource::gateway_api as api;
+use torii_resource::{edge, gateway_api as api};
 
 use crate::backend::RouteBackends;
 use crate::edge::PolicyLevel;
@@ -16,6 +17,24 @@ use crate::route::RuleSpecs;
 
 /// The largest weight that the CRDs allow.
 const MAX_WEIGHT: u32 = 1_000_000;
+/// The filters that refuse no request.
+const OPEN_FILTERS: [&str; 6] = [
+    "RequestHeaderModifier",
+    "ResponseHeaderModifier",
+    "RequestMirror",
+    "RequestRedirect",
+    "URLRewrite",
+    "CORS",
+];
+const POLICY_LEVELS: [PolicyLevel; 2] = [PolicyLevel::Route, PolicyLevel::Rule];
+
+/// The matches of one rule.
+#[derive(Debug, Default)]
+struct RuleMatches {
+    resolved: Vec<ResolvedMatch>,
+    /// Why one of them is wider than it was written. The rule must then fail its requests.
+    error: Option<String>,
+}
 
 /// The rules of a route, and why some of them are not served as written.
 #[derive(Debug, Default)]
@@ -32,7 +51,11 @@ impl CheckedRules {
             RuleSpecs::Http(rules) => {
                 for rule in rules {
                     backends.enter_rule(rule.name.as_deref());
-                    let matches = checked.matches(&rule.matches, matches::http);
+                    let name = rule.name.as_deref();
+                    let is_protected =
+                        is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let matches =
+                        checked.matches(&rule.matches, is_protected, matches::http, widen::http);
                     checked.add(matches, |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
@@ -43,7 +66,11 @@ impl CheckedRules {
             }
             RuleSpecs::Grpc(rules) => {
                 for rule in rules {
-                    let matches = checked.matches(&rule.matches, matches::grpc);
+                    let name = rule.name.as_deref();
+                    let is_protected =
+                        is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let matches =
+                        checked.matches(&rule.matches, is_protected, matches::grpc, widen::grpc);
                     checked.add(matches, |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
@@ -52,7 +79,7 @@ impl CheckedRules {
                 }
             }
             RuleSpecs::Stream(rules) => {
-                checked.add(Vec::new(), |resolved, field| {
+                checked.add(RuleMatches::default(), |resolved, field| {
                     resolved.name = rules
                         .first()
                         .and_then(|rule| rule.name.as_deref())
@@ -75,11 +102,12 @@ impl CheckedRules {
             }
         }
         for rule in &mut checked.rules {
-            let levels = [PolicyLevel::Route, PolicyLevel::Rule];
-            let mut attached =
-                backends
-                    .edge
-                    .attach(&backends.route.key, rule.name.as_deref(), levels, backends);
+            let mut attached = backends.edge.attach(
+                &backends.route.key,
+                rule.name.as_deref(),
+                POLICY_LEVELS,
+                backends,
+            );
             if !attached.is_empty() {
                 attached.extend(std::mem::take(&mut rule.policies));
                 rule.policies = attached.into();
@@ -97,34 +125,49 @@ impl CheckedRules {
     }
 
     /// Converts the matches of the next rule. No matches means one that every request meets.
+    ///
+    /// An invalid match is dropped. If the rule `is_protected`, `widen` replaces it instead.
     fn matches<T: Default>(
         &mut self,
         specs: &[T],
+        is_protected: bool,
         convert: fn(usize, &T) -> Result<ResolvedMatch, String>,
-    ) -> Vec<ResolvedMatch> {
-        let (any, rule) = ([T::default()], self.rules.len());
+        widen: fn(usize, &T) -> ResolvedMatch,
+    ) -> RuleMatches {
+        let any = [T::default()];
         let specs = if specs.is_empty() { &any } else { specs };
-        let converted = specs.iter().enumerate().filter_map(|(index, spec)| {
-            let error = |cause| {
-                format!("spec.rules[{rule}].matches[{index}].{cause}; it matches no request")
+        let mut matches = RuleMatches::default();
+        for (index, spec) in specs.iter().enumerate() {
+            let cause = match convert(index, spec) {
+                Ok(resolved) => {
+                    matches.resolved.push(resolved);
+                    continue;
+                }
+                Err(cause) => format!("spec.rules[{}].matches[{index}].{cause}", self.rules.len()),
             };
-            convert(index, spec)
-                .map_err(|cause| self.errors.push(error(cause)))
-                .ok()
-        });
-        converted.collect()
+            if is_protected {
+                matches.resolved.push(widen(index, spec));
+                matches.error.get_or_insert(format!(
+                    "{cause}; a policy protects the rule, so it keeps every request that could match"
+                ));
+            } else {
+                self.errors.push(format!("{cause}; it matches no request"));
+            }
+        }
+        matches
     }
 
     fn add(
         &mut self,
-        matches: Vec<ResolvedMatch>,
+        matches: RuleMatches,
         fill: impl FnOnce(&mut ResolvedRule, &str) -> Result<(), String>,
     ) {
         let mut rule = ResolvedRule {
-            matches,
+            matches: matches.resolved,
             ..ResolvedRule::default()
         };
-        if let Err(cause) = fill(&mut rule, &format!("spec.rules[{}]", self.rules.len())) {
+        let filled = fill(&mut rule, &format!("spec.rules[{}]", self.rules.len()));
+        if let Some(cause) = matches.error.or_else(|| filled.err()) {
             self.errors.push(format!("{cause}; the rule answers 500"));
             rule = ResolvedRule {
                 name: rule.name,
@@ -135,6 +178,22 @@ impl CheckedRules {
         }
         self.rules.push(rule);
     }
+}
+
+/// Returns whether a filter of the rule, or a policy of the rule or its route, may refuse requests.
+fn is_protected(
+    name: Option<&str>,
+    filters: &[api::Filter],
+    references: &[api::HttpBackendRef],
+    backends: &RouteBackends<'_, '_>,
+) -> bool {
+    let of_backends = references.iter().flat_map(|reference| &reference.filters);
+    let mut filters = filters.iter().chain(of_backends);
+    let mut policies = backends
+        .edge
+        .levels(&backends.route.key, name, POLICY_LEVELS);
+    filters.any(|filter| !OPEN_FILTERS.contains(&filter.r#type.as_str()))
+        || policies.any(|(policy, _)| edge::is_restriction(policy.resolved.kind))
 }
 
 /// Resolves a backend. Returns `None` if its weight is zero.

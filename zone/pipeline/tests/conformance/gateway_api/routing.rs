@@ -52,6 +52,64 @@ fn invalid_rule_answers_500_and_leaves_others_serving() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn invalid_match_of_protected_rule_does_not_fall_to_open_route() {
+    let regex = |pattern| format!("{{type: RegularExpression, value: '{pattern}'}}");
+    let path = |pattern| format!("{{path: {}}}", regex(pattern));
+    let named = |list| {
+        format!(
+            "{{path: {{value: /admin}}, {list}: [{{name: a, type: RegularExpression, value: '(?!b).*'}}]}}"
+        )
+    };
+    let filter =
+        "{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: v3, port: 80}}}";
+    // The match, the rule's filter instead of a policy, a request for it, and the answer to `/shop`.
+    let cases = [
+        (path("/admin(?!/login).*"), "", "/admin/x", "v1"),
+        (path("/admin(?!/login).*"), filter, "/admin/x", "v1"),
+        (path("/admin(?!/login).*|/root"), "", "/root", "500"),
+        (named("headers"), "", "/admin/x a=c", "v1"),
+        (named("queryParams"), "", "/admin/x?a=c", "v1"),
+        (
+            "{path: {type: Suffix, value: /x}}".to_owned(),
+            "",
+            "/admin/x",
+            "500",
+        ),
+    ];
+    let mut documents = vec![gateway(HTTP)];
+    for (n, (condition, filter, ..)) in cases.iter().enumerate() {
+        let host = format!("h{n}.com");
+        let open = [
+            prefix("/", "v1"),
+            prefix("/admin", "v1"),
+            rule(&path("/roo.*"), "", "v1"),
+        ];
+        documents.push(route(&format!("app{n}"), &host, &open));
+        documents.push(route(
+            &format!("guarded{n}"),
+            &host,
+            &[rule(condition, filter, "v2")],
+        ));
+        if filter.is_empty() {
+            let spec = format!(
+                "{{targetRefs: [{{kind: HTTPRoute, name: guarded{n}}}], sourceIPs: {{allow: [192.0.2.1]}}}}"
+            );
+            documents.push(object("AuthorizationPolicy", &format!("p{n}"), &spec));
+        }
+    }
+    let mut served = ServedGateway::start(&documents);
+    for (n, (_, _, protected, other)) in cases.iter().enumerate() {
+        served.check(&[
+            (&format!("http://h{n}.com{protected}"), "500"),
+            (&format!("http://h{n}.com/shop"), other),
+        ]);
+        let status = status(&served, &format!("guarded{n}"));
+        assert!(status.contains("a policy protects the rule"), "{status}");
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn more_specific_hostname_wins_and_broader_routes_still_match() {
     let routes = [
         route("any", "", &[prefix("/", "v3")]),
