@@ -22,6 +22,7 @@ mod route_regexes;
 pub mod status;
 mod stream_route;
 mod supporting;
+mod unknown_fields;
 
 use crate::kind::{Access, Descriptor, Scope, SyncFlags};
 use crate::tags::{SERVICE, Tags};
@@ -53,6 +54,7 @@ pub use supporting::{
 pub use torii_core::gateway_api::{
     EDGE_KINDS, KINDS, SUPPORTING_KINDS, copy_name, is_kind, is_object_kind, original_name,
 };
+pub use unknown_fields::UnknownFields;
 
 /// The API group of the kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";

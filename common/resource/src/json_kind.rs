@@ -127,7 +127,7 @@ pub(crate) fn validate<K: JsonKind>(
     let mut strict_violations = Violations::new();
     // A misspelled field would silently have no effect. Other unknown fields may come from a
     // newer Kuma, so they only cause warnings.
-    for (field, similar) in unknown_fields(shape, &fields) {
+    for (field, similar) in unknown_fields(shape, &fields, "spec") {
         if let Some(similar) = similar {
             strict_violations.add(field, format!("unknown field, did you mean {similar:?}?"));
         }
@@ -156,11 +156,11 @@ pub(crate) fn warnings<K: JsonKind>(spec: &[u8], shape: &Shape) -> Violations {
         return warnings;
     }
     let reason = if crate::gateway_api::is_kind(K::DESCRIPTOR.name) {
-        "unknown field: it is stored, but has no effect"
+        "unknown field: the listener, rule or object that has it is not served"
     } else {
         UNKNOWN_FIELD
     };
-    for (field, _) in unknown_fields(shape, &parse(spec).unwrap_or_default()) {
+    for (field, _) in unknown_fields(shape, &parse(spec).unwrap_or_default(), "spec") {
         warnings.add(field, reason);
     }
     warnings

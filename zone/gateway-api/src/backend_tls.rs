@@ -37,6 +37,10 @@ impl CheckedTlsPolicy {
             "InvalidKind",
         );
         let tls = validate(spec).and_then(|(dns_names, uris)| {
+            if let Some(cause) = policy.unknown.in_object() {
+                let message = format!("{cause}; requests to the targets fail");
+                return Err(ApiFailure::new("Invalid", message));
+            }
             if ca.is_none() && !spec.ca_certificate_refs.is_empty() {
                 let message = "there is no valid CA certificate, so requests to the targets fail";
                 return Err(ApiFailure::new("NoValidCACertificate", message));

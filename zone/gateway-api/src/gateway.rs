@@ -119,9 +119,12 @@ impl GatewayListeners {
             owners: Vec::new(),
             client_certificate: None,
         };
-        let own = match class {
-            Ok(_) => resolved.resolve_own(&mut claims, reader),
-            Err(why) => ListenerOwner::rejected(gateway, &why),
+        let own = match (class, gateway.unknown.in_object()) {
+            (Err(why), _) => ListenerOwner::rejected(gateway, &why),
+            (Ok(_), Some(cause)) => {
+                ListenerOwner::rejected(gateway, &ApiFailure::new("Invalid", cause))
+            }
+            (Ok(_), None) => resolved.resolve_own(&mut claims, reader),
         };
         let is_rejected = own.is_rejected;
         resolved.owners.push(own);
@@ -149,6 +152,8 @@ impl GatewayListeners {
                     "spec.allowedListeners of Gateway {name} does not include this namespace"
                 );
                 ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
+            } else if let Some(cause) = set.unknown.in_object() {
+                ListenerOwner::rejected(set, &ApiFailure::new("Invalid", cause))
             } else {
                 let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
                 ListenerOwner::new(set, listeners, |listener| {
@@ -282,14 +287,19 @@ fn find_class<'a>(
 ) -> Result<Option<&'a ConfiguredClass>, ApiFailure> {
     let name = NamespacedName::new("", &gateway.spec.spec.gateway_class_name);
     reader.depend_on("GatewayClass", &name);
-    match reader.objects.classes.find(&name, gateway.meta.is_global) {
-        Some(class) if !class.spec.is_own => Err(ApiFailure::new(
-            "Invalid",
-            format!(
-                "spec.gatewayClassName: GatewayClass {name} belongs to another controller: use a class of {}",
-                api::CONTROLLER
-            ),
-        )),
-        class => Ok(class.map(|class| &class.spec)),
-    }
+    let Some(class) = reader.objects.classes.find(&name, gateway.meta.is_global) else {
+        return Ok(None);
+    };
+    let cause = if !class.spec.is_own {
+        format!(
+            "belongs to another controller: use a class of {}",
+            api::CONTROLLER
+        )
+    } else if let Some(cause) = class.unknown.in_object() {
+        format!("is not accepted: {cause}")
+    } else {
+        return Ok(Some(&class.spec));
+    };
+    let message = format!("spec.gatewayClassName: GatewayClass {name} {cause}");
+    Err(ApiFailure::new("Invalid", message))
 }

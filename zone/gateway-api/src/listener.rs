@@ -121,6 +121,9 @@ impl CheckedListener {
                 listener.resolved = Some(resolved);
             }
         }
+        if let Some(cause) = owner.unknown.in_item(index) {
+            listener.rejection = Some(ApiFailure::new("UnsupportedValue", cause));
+        }
         listener
     }
 
@@ -415,24 +418,29 @@ impl PortClaims {
     }
 }
 
-/// Adds a [closed](ListenerProtocol::TlsClosed) listener for each hostname of `all` that is missing
-/// from a TLS port of `served`.
+/// Adds a listener without routes for each hostname of `all` that is missing from an HTTP or TLS port
+/// of `served`, so that a listener with a wildcard does not get its requests. On a TLS port, it is
+/// [closed](ListenerProtocol::TlsClosed).
 pub(crate) fn add_closed<'a>(
     served: &mut Vec<ResolvedListener>,
     all: impl Iterator<Item = &'a CheckedListener>,
 ) {
-    let unserved = all.filter(|listener| listener.served().is_none());
-    let unserved = unserved.filter_map(|listener| listener.resolved.as_ref());
-    let mut ports: BTreeMap<u32, BTreeSet<Arc<str>>> = BTreeMap::new();
-    for listener in served.iter().filter(|own| own.protocol.is_tls()) {
-        let hostnames = ports.entry(listener.port).or_default();
+    let mut ports: BTreeMap<_, BTreeSet<Arc<str>>> = BTreeMap::new();
+    for listener in served.iter() {
+        let hostnames = ports.entry(socket(listener)).or_default();
         hostnames.insert(listener.hostname.clone());
     }
-    for listener in unserved.filter(|own| own.protocol.is_tls()) {
-        let hostnames = ports.get_mut(&listener.port);
+    let unserved = all.filter(|listener| listener.served().is_none());
+    for listener in unserved.filter_map(|listener| listener.resolved.as_ref()) {
+        let protocol = match listener.protocol {
+            ListenerProtocol::Http => ListenerProtocol::Http,
+            protocol if protocol.is_tls() => ListenerProtocol::TlsClosed,
+            _ => continue,
+        };
+        let hostnames = ports.get_mut(&socket(listener));
         if hostnames.is_some_and(|all| all.insert(listener.hostname.clone())) {
             served.push(ResolvedListener {
-                protocol: ListenerProtocol::TlsClosed,
+                protocol,
                 certificates: Vec::new(),
                 client_validation: None,
                 ..listener.clone()

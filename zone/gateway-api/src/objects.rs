@@ -7,7 +7,7 @@ use std::sync::Arc;
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{ResourceRef, Source};
 use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata};
-use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
 
@@ -23,6 +23,7 @@ pub(crate) struct ApiObject<T> {
     pub(crate) meta: SourceMeta,
     pub(crate) resource: ResourceRef,
     pub(crate) spec: T,
+    pub(crate) unknown: UnknownFields,
 }
 
 impl<T> ApiObject<T> {
@@ -35,6 +36,7 @@ impl<T> ApiObject<T> {
                 name: resource.key.name.as_str().into(),
             },
             spec,
+            unknown: UnknownFields::of(resource),
         }
     }
 
@@ -326,7 +328,12 @@ impl ApiObjects {
             }
             "ListenerSet" => self.put_listener_set(key, resource, &mut change),
             "ReferenceGrant" => {
-                let new = change.decode::<api::ReferenceGrant, _>(resource, |spec| spec);
+                let mut new = change.decode::<api::ReferenceGrant, _>(resource, |spec| spec);
+                // The field could narrow the grant.
+                if let Some(cause) = new.as_ref().and_then(|grant| grant.unknown.in_object()) {
+                    change.error = Some(cause.to_owned());
+                    new = None;
+                }
                 for grant in self.grants.put(key, new).into_iter().flatten() {
                     let namespace = grant.meta.name.namespace.clone();
                     change.inputs.push(ResolverInput::Grants(namespace));

@@ -243,7 +243,9 @@ impl GatewayResolver {
         let class = class.filter(|class| class.spec.is_own);
         let status = class.map(|class| ObjectStatus {
             observed_generation: class.meta.generation,
-            conditions: vec![if class.spec.has_parameters {
+            conditions: vec![if let Some(cause) = class.unknown.in_object() {
+                ApiCondition::new(ACCEPTED, false, "Unsupported", cause)
+            } else if class.spec.has_parameters {
                 ApiCondition::new(
                     ACCEPTED,
                     false,

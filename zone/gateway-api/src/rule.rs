@@ -13,7 +13,8 @@ use torii_resource::{edge, gateway_api as api};
 use crate::backend::RouteBackends;
 use crate::edge::PolicyLevel;
 use crate::model::{ResolvedBackend, ResolvedMatch, ResolvedRetry, ResolvedRule};
-use crate::route::RuleSpecs;
+use crate::objects::ApiObject;
+use crate::route::{RouteSpec, RuleSpecs};
 
 /// The largest weight that the CRDs allow.
 const MAX_WEIGHT: u32 = 1_000_000;
@@ -45,18 +46,25 @@ pub(crate) struct CheckedRules {
 }
 
 impl CheckedRules {
-    pub(crate) fn new(specs: &RuleSpecs, backends: &mut RouteBackends<'_, '_>) -> Self {
+    pub(crate) fn new(route: &ApiObject<RouteSpec>, backends: &mut RouteBackends<'_, '_>) -> Self {
         let mut checked = Self::default();
-        match specs {
+        // A field outside of the rules could restrict each of them.
+        let unknown = |index| {
+            route
+                .unknown
+                .in_item(index)
+                .or_else(|| route.unknown.in_object())
+        };
+        match &route.spec.rules {
             RuleSpecs::Http(rules) => {
-                for rule in rules {
+                for (index, rule) in rules.iter().enumerate() {
                     backends.enter_rule(rule.name.as_deref());
                     let name = rule.name.as_deref();
-                    let is_protected =
-                        is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let is_protected = unknown(index).is_some()
+                        || is_protected(name, &rule.filters, &rule.backend_refs, backends);
                     let matches =
                         checked.matches(&rule.matches, is_protected, matches::http, widen::http);
-                    checked.add(matches, |resolved, field| {
+                    checked.add(matches, unknown(index), |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)?;
@@ -65,13 +73,13 @@ impl CheckedRules {
                 }
             }
             RuleSpecs::Grpc(rules) => {
-                for rule in rules {
+                for (index, rule) in rules.iter().enumerate() {
                     let name = rule.name.as_deref();
-                    let is_protected =
-                        is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let is_protected = unknown(index).is_some()
+                        || is_protected(name, &rule.filters, &rule.backend_refs, backends);
                     let matches =
                         checked.matches(&rule.matches, is_protected, matches::grpc, widen::grpc);
-                    checked.add(matches, |resolved, field| {
+                    checked.add(matches, unknown(index), |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)
@@ -79,7 +87,7 @@ impl CheckedRules {
                 }
             }
             RuleSpecs::Stream(rules) => {
-                checked.add(RuleMatches::default(), |resolved, field| {
+                checked.add(RuleMatches::default(), unknown(0), |resolved, field| {
                     resolved.name = rules
                         .first()
                         .and_then(|rule| rule.name.as_deref())
@@ -100,6 +108,11 @@ impl CheckedRules {
                     );
                 }
             }
+        }
+        if checked.rules.is_empty() {
+            checked
+                .errors
+                .extend(route.unknown.in_object().map(str::to_owned));
         }
         for rule in &mut checked.rules {
             let mut attached = backends.edge.attach(
@@ -157,9 +170,11 @@ impl CheckedRules {
         matches
     }
 
+    /// Adds the next rule. `unknown` describes a field that it cannot be served without.
     fn add(
         &mut self,
         matches: RuleMatches,
+        unknown: Option<&str>,
         fill: impl FnOnce(&mut ResolvedRule, &str) -> Result<(), String>,
     ) {
         let mut rule = ResolvedRule {
@@ -167,8 +182,14 @@ impl CheckedRules {
             ..ResolvedRule::default()
         };
         let filled = fill(&mut rule, &format!("spec.rules[{}]", self.rules.len()));
-        if let Some(cause) = matches.error.or_else(|| filled.err()) {
-            self.errors.push(format!("{cause}; the rule answers 500"));
+        let error = unknown.map(str::to_owned).or(matches.error);
+        if let Some(cause) = error.or_else(|| filled.err()) {
+            let effect = if rule.matches.is_empty() {
+                "serves nothing"
+            } else {
+                "answers 500"
+            };
+            self.errors.push(format!("{cause}; the rule {effect}"));
             rule = ResolvedRule {
                 name: rule.name,
                 matches: rule.matches,

@@ -58,14 +58,14 @@ impl Shape {
         self.values.as_deref().unwrap_or(&ANY)
     }
 
-    pub(super) fn items(&self) -> &Self {
+    pub(crate) fn items(&self) -> &Self {
         self.items.as_deref().unwrap_or(&ANY)
     }
 
     /// Returns whether a JSON text has no `null`, no unknown or reserved field and no
     /// [ambiguous value](super::walk::ambiguous_value). This builds no tree,
     /// so it is several times faster than finding those.
-    pub(super) fn is_regular(&self, text: &[u8]) -> bool {
+    pub(crate) fn is_regular(&self, text: &[u8]) -> bool {
         let mut reader = serde_json::Deserializer::from_slice(text);
         let checked = Regular(self).deserialize(&mut reader);
         checked.and_then(|()| reader.end()).is_ok()

@@ -78,7 +78,7 @@ proptest! {
         let text = spec.to_string();
         assert_decoders_agree(&text);
         if shape().is_regular(text.as_bytes()) {
-            prop_assert_eq!(unknown_fields(shape(), &spec), []);
+            prop_assert_eq!(unknown_fields(shape(), &spec, "spec"), []);
         }
     }
 }

@@ -78,12 +78,17 @@ pub(super) fn ambiguous_value(shape: &Shape, value: &Value) -> Option<(String, &
 }
 
 /// Returns the paths of the fields that the shape lacks, each with the missing field that it
-/// resembles, if any. The list has at most [`MAX_LISTED`] entries of each sort.
-pub(crate) fn unknown_fields<'a>(shape: &'a Shape, spec: &Value) -> Vec<(String, Option<&'a str>)> {
+/// resembles, if any. The list has at most [`MAX_LISTED`] entries of each sort. `root` is
+/// the path of `value`.
+pub(crate) fn unknown_fields<'a>(
+    shape: &'a Shape,
+    value: &Value,
+    root: &str,
+) -> Vec<(String, Option<&'a str>)> {
     let mut path = Path::default();
-    path.push_field("spec");
+    path.push_field(root);
     let mut found = [Vec::new(), Vec::new()];
-    collect_unknown(shape, spec, &mut path, &mut found);
+    collect_unknown(shape, value, &mut path, &mut found);
     found.concat()
 }
 

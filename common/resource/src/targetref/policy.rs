@@ -182,7 +182,7 @@ impl TargetRefPolicy {
         });
         let fields = fields.unwrap_or_default();
         let valid = if typed.is_ok() { &fields } else { &Value::Null };
-        let unknown_fields = json_kind::unknown_fields(shape, &fields);
+        let unknown_fields = json_kind::unknown_fields(shape, &fields, "spec");
         // Kuma ignores the parts that the kind does not have.
         let part = |name: &str| shape.field(name).and_then(|_| valid.get(name));
         let origin = match resource.label(label::ORIGIN) {

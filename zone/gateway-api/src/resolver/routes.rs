@@ -157,12 +157,12 @@ impl GatewayResolver {
             failures: Vec::new(),
         };
         backends.scope = backends.route_scope();
-        let mut rules = CheckedRules::new(&route.spec.rules, &mut backends);
+        let mut rules = CheckedRules::new(route, &mut backends);
         let failures = std::mem::take(&mut backends.failures);
         // A BackendTLSPolicy applies to the route only on the listeners that terminate TLS.
         let terminated = (has_mode(true) && has_mode(false)).then(|| {
             backends.usage = BackendUse::Tcp;
-            CheckedRules::new(&route.spec.rules, &mut backends)
+            CheckedRules::new(route, &mut backends)
         });
         let (used, references) = (backends.used, references(&failures, &backends.remote));
         self.route_inputs.set_shared(key, reader.inputs);

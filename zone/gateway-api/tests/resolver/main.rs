@@ -6,3 +6,4 @@ mod conditions;
 mod edge;
 mod fixture;
 mod incremental;
+mod unknown_fields;

@@ -110,6 +110,22 @@ fn invalid_match_of_protected_rule_does_not_fall_to_open_route() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn listener_with_unknown_field_does_not_fall_to_wildcard_listener() {
+    let filtered = "{name: admin, port: 8080, protocol: HTTP, hostname: admin.com, filters: {requests: [{type: ExternalAuth}]}}";
+    let mut served = ServedGateway::start(&[
+        gateway(&format!("{HTTP}, {filtered}")),
+        route("any", "", &[prefix("/", "v1")]),
+        route("named", "admin.com", &[prefix("/named", "v2")]),
+    ]);
+    served.check(&[
+        ("http://shop.com/", "v1"),
+        ("http://admin.com/", "404"),
+        ("http://admin.com/named", "404"),
+    ]);
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn more_specific_hostname_wins_and_broader_routes_still_match() {
     let routes = [
         route("any", "", &[prefix("/", "v3")]),
