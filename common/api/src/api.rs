@@ -123,6 +123,10 @@ pub trait ReplicationBarrier: Send + Sync {
         &self,
         written: Vec<(ResourceKey, Revision)>,
     ) -> BoxFuture<'_, Option<String>>;
+
+    /// Waits briefly until a failover can no longer undo `revision`, and returns whether that is so.
+    /// It is at once in a zone without `--peer`.
+    fn wait_for_standby(&self, revision: Revision) -> BoxFuture<'_, bool>;
 }
 
 /// State shared by all handlers, including those of mode-specific routes. Cheap to clone.

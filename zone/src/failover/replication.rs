@@ -118,6 +118,21 @@ impl ReplicationTracker {
             replicas.resumed_from = None;
         });
     }
+
+    /// Waits briefly until `is_stored` returns true, and returns whether it did. It returns `None` if
+    /// no replica is available, which ends the wait.
+    async fn wait_until(&self, is_stored: impl Fn(&Replicas) -> Option<bool>) -> bool {
+        let mut replicas = self.0.subscribe();
+        let settled = replicas.wait_for(|replicas| is_stored(replicas) != Some(false));
+        match tokio::time::timeout(REPLICATION_TIMEOUT, settled).await {
+            Ok(replicas) => replicas.is_ok_and(|replicas| is_stored(&replicas).is_some()),
+            Err(_) => {
+                // The standby may be gone, so later writes should not wait for it.
+                self.0.send_modify(|replicas| replicas.standby = None);
+                false
+            }
+        }
+    }
 }
 
 fn is_recent(time: Instant) -> bool {
@@ -179,19 +194,9 @@ impl ReplicationBarrier for ReplicationTracker {
             if written.is_empty() {
                 return None;
             }
-            let mut replicas = self.0.subscribe();
-            let settled =
-                replicas.wait_for(|replicas| replicas.is_replicated(&written) != Some(false));
-            let replicated = match tokio::time::timeout(REPLICATION_TIMEOUT, settled).await {
-                Ok(replicas) => {
-                    replicas.is_ok_and(|replicas| replicas.is_replicated(&written).is_some())
-                }
-                Err(_) => {
-                    // The standby may be gone, so later writes should not wait for it.
-                    self.0.send_modify(|replicas| replicas.standby = None);
-                    false
-                }
-            };
+            let replicated = self
+                .wait_until(|replicas| replicas.is_replicated(&written))
+                .await;
             let warning = if needs_standby {
                 NOT_ON_STANDBY_WARNING
             } else {
@@ -200,6 +205,11 @@ impl ReplicationBarrier for ReplicationTracker {
             (!replicated).then(|| warning.to_owned())
         }
         .boxed()
+    }
+
+    fn wait_for_standby(&self, revision: Revision) -> BoxFuture<'_, bool> {
+        let is_stored = move |replicas: &Replicas| Some(replicas.standby? >= revision);
+        async move { !self.has_peer() || self.wait_until(is_stored).await }.boxed()
     }
 }
 

@@ -97,6 +97,18 @@ async fn write(deployment: &LocalDeployment, host: &str, name: &str) {
     .unwrap();
 }
 
+async fn issue_token(deployment: &LocalDeployment, host: &str, name: &str) {
+    let command = [
+        "generate",
+        "user-token",
+        "--name",
+        name,
+        "--valid-for",
+        "1h",
+    ];
+    deployment.torii_in(host, &command, "").await.unwrap();
+}
+
 /// Waits until `host` runs the zone, has the writes with these names, and serves the gateway.
 async fn wait_for_leader(deployment: &LocalDeployment, host: &str, names: &[&str]) {
     wait_until(
@@ -136,8 +148,38 @@ async fn standby_takes_over_with_every_acknowledged_write() {
     // Without the global control plane, only the snapshot has the write and the configuration.
     global.kill9().await;
     write(&deployment, FIRST, "offline").await;
+    issue_token(&deployment, FIRST, "jo").await;
+    let revoked = deployment
+        .torii_in(FIRST, &["tokens", "revoke", "--name", "jo"], "")
+        .await;
     first.kill9().await;
+    revoked.unwrap();
     wait_for_leader(&deployment, SECOND, &["offline"]).await;
+    let tokens = deployment
+        .torii_in(SECOND, &["tokens", "list"], "")
+        .await
+        .unwrap();
+    let is_revoked = |line: &str| line.contains(" jo ") && line.contains("revoked");
+    assert!(tokens.lines().any(is_revoked), "{tokens}");
+
+    // The old leader is down, so a failover could undo these.
+    issue_token(&deployment, SECOND, "kim").await;
+    for command in [
+        "tokens revoke --name kim",
+        "tokens revoke --name kim",
+        "tokens rotate user",
+        "delete globalsecret user-token-signing-key-2",
+    ] {
+        let arguments: Vec<_> = command.split(' ').collect();
+        let error = deployment
+            .torii_in(SECOND, &arguments, "")
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("a failover would undo it"),
+            "{command}: {error}"
+        );
+    }
     assert_eq!(deployment.request(FIRST, "/").await.unwrap().body, FIRST);
     first.start().await.unwrap();
     wait_for_log(&deployment, FIRST, FOLLOWING, 0).await;

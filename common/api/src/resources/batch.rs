@@ -122,7 +122,7 @@ pub(crate) async fn execute(
                 batch.warnings.extend(unassigned);
                 batch.add_gateway_warnings(request, &before, false).await;
                 let keys = batch.intents.iter().map(WriteIntent::key);
-                let replica_warning = request.wait_for_replica(keys.zip(&written)).await;
+                let replica_warning = request.wait_for_replica(keys.zip(&written)).await?;
                 batch.warnings.extend(replica_warning);
                 Ok(commit_response(request, &batch, &written))
             }

@@ -68,7 +68,7 @@ pub(crate) async fn put(
     warnings.extend(
         request
             .wait_for_replica([(&key, &written)].into_iter())
-            .await,
+            .await?,
     );
     let status = match written.outcome {
         Outcome::Created => StatusCode::CREATED,
@@ -106,7 +106,7 @@ pub(crate) async fn delete(
     .await?;
     let warning = request
         .wait_for_replica([(&key, &written)].into_iter())
-        .await;
+        .await?;
     let owner_warning = owner_label::warning(None, before.as_ref(), None, written.outcome);
     Ok(write_response(
         StatusCode::OK,

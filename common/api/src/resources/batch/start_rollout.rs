@@ -80,8 +80,10 @@ pub(crate) async fn start(
     }
     if !secrets.is_empty() {
         let written = Vec::from_iter(secrets.iter().map(|write| (&write.key, write)));
-        let warning = request.wait_for_replica(written.into_iter()).await;
+        let warning = request.wait_for_replica(written.into_iter()).await?;
         batch.warnings.extend(warning);
+    } else if let Err(problem) = request.require_standby().await {
+        batch.warnings.push(problem.detail);
     }
     batch.add_outcomes(
         &request,
