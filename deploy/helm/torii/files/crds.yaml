@@ -3790,7 +3790,10 @@ spec:
                         description: Whether a `LoadBalancer` Service gets node ports.
                         type: boolean
                       externalTrafficPolicy:
-                        description: "`Local` preserves client addresses. Requires the type `LoadBalancer` or `NodePort`."
+                        description: >-
+                          Requires the type `LoadBalancer` or `NodePort`. Defaults to `Local`, which
+                          preserves client addresses. With `Cluster`, address rules and limits see the address
+                          of a node instead.
                         enum:
                         - Cluster
                         - Local
@@ -7668,7 +7671,10 @@ spec:
                         description: Whether a `LoadBalancer` Service gets node ports.
                         type: boolean
                       externalTrafficPolicy:
-                        description: "`Local` preserves client addresses. Requires the type `LoadBalancer` or `NodePort`."
+                        description: >-
+                          Requires the type `LoadBalancer` or `NodePort`. Defaults to `Local`, which
+                          preserves client addresses. With `Cluster`, address rules and limits see the address
+                          of a node instead.
                         enum:
                         - Cluster
                         - Local

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
+use super::template::ServiceType;
 use super::workload::GatewayWorkload;
 
 /// Returns a Service port that forwards to the same port of the pods.
@@ -27,6 +28,12 @@ pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>)
         .or_insert_with(|| "builtin".to_owned());
     let spec = &template.spec;
     let non_empty = |value: &String| (!value.is_empty()).then(|| value.clone());
+    let mut external_traffic_policy = non_empty(&spec.external_traffic_policy);
+    // With Kubernetes' default, kube-proxy replaces each client's address with a node's, which an
+    // allow list of private addresses admits.
+    if workload.spec.service_type != ServiceType::ClusterIp {
+        external_traffic_policy.get_or_insert_with(|| "Local".to_owned());
+    }
     Service {
         metadata: workload.object_meta(workload.name.clone(), metadata),
         spec: Some(ServiceSpec {
@@ -35,7 +42,7 @@ pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>)
             ports: Some(ports),
             load_balancer_ip: non_empty(&spec.load_balancer_ip),
             ip_family_policy: non_empty(&spec.ip_family_policy),
-            external_traffic_policy: non_empty(&spec.external_traffic_policy),
+            external_traffic_policy,
             internal_traffic_policy: non_empty(&spec.internal_traffic_policy),
             session_affinity: non_empty(&spec.session_affinity),
             load_balancer_class: non_empty(&spec.load_balancer_class),

@@ -39,7 +39,8 @@ pub(crate) struct ServiceTemplateSpec {
     #[serde(rename = "ipFamilyPolicy", skip_serializing_if = "String::is_empty")]
     #[schemars(extend("enum" = ["SingleStack", "PreferDualStack", "RequireDualStack"]))]
     pub(crate) ip_family_policy: String,
-    /// `Local` preserves client addresses. Requires the type `LoadBalancer` or `NodePort`.
+    /// Requires the type `LoadBalancer` or `NodePort`. Defaults to `Local`, which preserves client
+    /// addresses. With `Cluster`, address rules and limits see the address of a node instead.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(extend("enum" = ["Cluster", "Local"]))]
     pub(crate) external_traffic_policy: String,

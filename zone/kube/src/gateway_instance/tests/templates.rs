@@ -37,6 +37,21 @@ fn scheduling_and_traffic_settings_are_copied() {
 }
 
 #[test]
+fn service_preserves_client_addresses_by_default() {
+    let cluster = json!({ "spec": { "externalTrafficPolicy": "Cluster" } });
+    for (spec, expected) in [
+        (json!({}), json!("Local")),
+        (json!({ "serviceType": "NodePort" }), json!("Local")),
+        (json!({ "serviceType": "ClusterIP" }), json!(null)),
+        (json!({ "serviceTemplate": cluster }), json!("Cluster")),
+    ] {
+        let desired = desired_for(&instance(spec, json!({})), &ObservedInstance::default());
+        let service = json!(desired.service);
+        assert_eq!(service["spec"]["externalTrafficPolicy"], expected);
+    }
+}
+
+#[test]
 fn service_field_that_its_type_does_not_allow_is_invalid() {
     for (service_type, field, value, is_valid) in [
         ("NodePort", "externalTrafficPolicy", json!("Local"), true),
