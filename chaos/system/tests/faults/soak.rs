@@ -19,8 +19,10 @@ use crate::{DEADLINE, with_envoy};
 use samples::Samples;
 
 /// Shrinks the buffers that are limited by count, such as the audit log, so that they fill up
-/// early. With their real sizes, they would still be growing after an hour.
-const FAILPOINTS: &str = "snapshot-every=return(200);retain-at-most=return(200)";
+/// early. With their real sizes, they would still be growing after an hour. Short WAL segments send most
+/// entries through sled.
+const FAILPOINTS: &str =
+    "snapshot-every=return(200);retain-at-most=return(200);wal-segment-frames=return(20)";
 /// Short enough that every workload certificate is renewed many times.
 const CERTIFICATE_LIFETIME: &str = "3m";
 const SAMPLES: u32 = 180;

@@ -28,6 +28,7 @@ use crate::disk::wal_disk::coalesce::flush_batch;
 use crate::disk::wal_disk::index::{RecordLocation, WalIndex};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
+use crate::sim::failpoint;
 
 /// File name of the WAL in sled's directory.
 const WAL_FILE: &str = "journal";
@@ -154,7 +155,7 @@ impl Disk for WalDisk {
         if let Some(reason) = &state.failed {
             return Err(io::Error::other(reason.clone()));
         }
-        if !state.wal.fits(frame.len()) {
+        if !state.wal.fits(frame.len()) || failpoint::ends_wal_segment(state.wal.last_frame()) {
             state = self.shared.rotate_segment(state)?;
         }
         let location = state.wal.write(&frame)?;

@@ -45,6 +45,14 @@ pub(crate) fn retention(limit: usize) -> usize {
     LOWERED.map_or(limit, |lowered| lowered.min(limit))
 }
 
+/// Returns whether the WAL must start another segment after frame number `last_frame`, because a test
+/// has set `wal-segment-frames`. Entries then reach sled before a snapshot replaces them.
+#[inline]
+pub(crate) fn ends_wal_segment(last_frame: u64) -> bool {
+    let frames = argument("wal-segment-frames").and_then(|frames| frames.parse().ok());
+    frames.is_some_and(|frames| last_frame > 0 && last_frame.is_multiple_of(frames))
+}
+
 /// Kills the process if the failpoint `name` is active.
 #[cfg_attr(
     not(feature = "failpoints"),

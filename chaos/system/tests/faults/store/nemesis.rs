@@ -16,7 +16,8 @@ use crate::run::Run;
 /// Number of log entries between snapshots. `FAILPOINT_SETTINGS` configures the nodes with the same
 /// value.
 const SNAPSHOT_EVERY: usize = 50;
-pub(super) const FAILPOINT_SETTINGS: &str = "snapshot-every=return(50)";
+pub(super) const FAILPOINT_SETTINGS: &str =
+    "snapshot-every=return(50);wal-segment-frames=return(10)";
 /// Number of writes that show that the cluster makes progress.
 const PROGRESS_WRITES: usize = 8;
 

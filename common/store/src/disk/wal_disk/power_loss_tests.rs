@@ -9,10 +9,13 @@ use crate::disk::power_loss::{Random, mix};
 
 /// Record size such that three records fill a segment except for a few kilobytes.
 const LARGE_RECORD_BYTES: usize = SEGMENT_BYTES / 3 - 4000;
+/// Record size that spans several of sled's chunks.
+const SMALL_RECORD_BYTES: usize = 100_000;
 
-fn record(index: u64, random: &mut Random) -> DiskWrite {
+/// Every 40th record has `largest` bytes.
+fn record(index: u64, largest: usize, random: &mut Random) -> DiskWrite {
     let length = if index.is_multiple_of(40) {
-        LARGE_RECORD_BYTES
+        largest
     } else {
         1 + random.below(3000) as usize
     };
@@ -21,18 +24,22 @@ fn record(index: u64, random: &mut Random) -> DiskWrite {
 }
 
 /// Generates a random write and returns it with the resulting log range.
-fn random_write(log: &Range<u64>, random: &mut Random) -> (Vec<DiskWrite>, Range<u64>) {
+fn random_write(
+    log: &Range<u64>,
+    largest: usize,
+    random: &mut Random,
+) -> (Vec<DiskWrite>, Range<u64>) {
     if log.end > log.start + 60 && random.below(3) == 0 {
         let to = log.start + random.below(40);
         return (vec![DiskWrite::Purge { to }], to + 1..log.end);
     }
     if log.end > log.start + 5 && random.below(5) == 0 {
         let from = log.end - 1 - random.below(3);
-        let changes = vec![DiskWrite::Truncate { from }, record(from, random)];
+        let changes = vec![DiskWrite::Truncate { from }, record(from, largest, random)];
         return (changes, log.start..from + 1);
     }
     let end = log.end + 1 + random.below(20);
-    let changes = (log.end..end).map(|index| record(index, random));
+    let changes = (log.end..end).map(|index| record(index, largest, random));
     (changes.collect(), log.start..end)
 }
 
@@ -66,7 +73,7 @@ fn tear_file(
 fn write_random_log(disk: &WalDisk, random: &mut Random) -> Range<u64> {
     let mut log = 1..1;
     for _ in 0..random.below(40) {
-        let (changes, after) = random_write(&log, random);
+        let (changes, after) = random_write(&log, LARGE_RECORD_BYTES, random);
         disk.write(&changes).unwrap();
         disk.sync().unwrap();
         log = after;
@@ -107,7 +114,7 @@ fn synced_data_survives_torn_write() {
             disk.shared.lock().close_segment();
         }
         let old = std::fs::read(dir.path().join(WAL_FILE)).unwrap();
-        let (changes, after) = random_write(&synced, &mut random);
+        let (changes, after) = random_write(&synced, LARGE_RECORD_BYTES, &mut random);
         disk.write(&changes).unwrap();
         copy_dir(dir.path(), crashed.path());
         tear_file(crashed.path(), WAL_FILE, &old, 512, &mut random, seed);
@@ -154,4 +161,51 @@ fn no_data_is_lost_on_power_loss_during_flush() {
         flushes += 1;
     }
     assert!(flushes > 6 && batches > 0, "{flushes} {batches}");
+}
+
+/// Sends nearly every record through sled, and continues on the damaged files after each power loss.
+#[test]
+fn no_data_is_lost_on_repeated_power_loss_while_sled_holds_the_log() {
+    let mut records_in_sled = 0;
+    for seed in 0..2 {
+        let mut random = Random(seed);
+        let mut dir = tempfile::tempdir().unwrap();
+        let mut log = 1..1;
+        for _ in 0..5 {
+            let (mut disk, _) = WalDisk::open(dir.path()).unwrap();
+            disk.shared.lock().max_segments = 2;
+            for _ in 0..15 {
+                let (changes, after) = random_write(&log, SMALL_RECORD_BYTES, &mut random);
+                disk.write(&changes).unwrap();
+                disk.sync().unwrap();
+                disk.shared.lock().close_segment();
+                log = after;
+            }
+            stop_flusher(&mut disk);
+            let (changes, after) = random_write(&log, SMALL_RECORD_BYTES, &mut random);
+            disk.write(&changes).unwrap();
+            disk.sync().unwrap();
+            log = after;
+            let mut state = disk.shared.lock();
+            state.close_segment();
+            let is_in_sled =
+                |index: &u64| matches!(state.index.find(*index), RecordLocation::Database);
+            records_in_sled += log.clone().filter(is_in_sled).count();
+            let (segment, last) = *state.full_segments.front().unwrap();
+            drop(state);
+
+            let changes = disk.shared.live_changes(segment, last).unwrap();
+            let complete_batches = random.below(3) as usize;
+            let (_, old) = disk
+                .sled
+                .write_partially(dir.path(), &changes, complete_batches);
+            let crashed = tempfile::tempdir().unwrap();
+            copy_dir(dir.path(), crashed.path());
+            tear_file(crashed.path(), "db", &old, 4096, &mut random, seed);
+            assert!(recovers_range(crashed.path(), &log, seed), "seed {seed}");
+            drop(disk);
+            dir = crashed;
+        }
+    }
+    assert!(records_in_sled > 500, "{records_in_sled}");
 }
