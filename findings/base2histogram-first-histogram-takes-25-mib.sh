@@ -6,7 +6,7 @@
 #   although it uses only that of width 3. Each table is about twice as large as the one before.
 # Impact: openraft 0.10.0-alpha.37 creates such histograms in `Raft::new`, even without its
 #   `runtime-stats` feature. Every process with a Raft node pays, including a single node.
-# Workaround: none without patching either crate. Version 0.2.3 has the same tables.
+# Workaround: openraft 0.10.2 creates them only with that feature. base2histogram 0.2.3 has the same tables.
 #
 # Exits 0 if the behavior reproduces, and non-zero otherwise.
 # Requires bash, cargo, Linux and crates.io.

@@ -118,7 +118,8 @@ fn detects_stale_ack() {
         script.connect(&[&[0, 1]]);
         script.run(200)?;
         script.cluster.stop_clients();
-        script.run(2200)?;
+        // Otherwise the next leader would commit the requests that are still being retried.
+        script.run(6000)?;
         // The others elect a leader, which then replaces the minority's entries.
         script.connect(&[&[2, 3, 4]]);
         script.run(1500)?;
@@ -139,11 +140,6 @@ fn detects_stale_ack() {
 #[test]
 fn detects_unpersisted_vote() {
     assert_detected(Mutant::VoteNotPersisted);
-}
-
-#[test]
-fn detects_leadership_kept_across_restart() {
-    assert_detected(Mutant::LeaderSurvivesRestart);
 }
 
 #[test]

@@ -133,7 +133,6 @@ pub(crate) async fn open(
     let peer_acks = Arc::new(PeerAcks::default());
     let lost_leader = watch::Sender::new(None);
     let network = Network {
-        lost_leader: lost_leader.subscribe(),
         local_id: config.node_id,
         peers: Arc::clone(&peers),
         peer_acks: Arc::clone(&peer_acks),
@@ -296,6 +295,8 @@ fn raft_config(
         replication_lag_threshold: snapshot_interval.saturating_mul(2).max(2),
         // Enabled after the rollback check.
         enable_elect: false,
+        // A former leader would otherwise campaign before that check.
+        enable_leader_restore: Some(false),
         ..openraft::Config::default()
     };
     raft.validate()

@@ -147,8 +147,14 @@ impl Store {
                 encode_append_result(responses.await.next().await)
             }
             PeerRpc::Vote(payload) => {
-                let Stored::<VoteRequest<Types>>(request) = decode(&payload)?;
+                let Stored::<VoteRequest<Types>>(mut request) = decode(&payload)?;
                 self.check_can_vote(request.last_log_id)?;
+                // A transfer ends the lease of this node's leader if it comes from the same term.
+                // No read relies on the lease, so a wrong guess can cost no more than an election.
+                if let Some(from) = &mut request.leadership_transfer_from {
+                    let (current, _) = self.inner.log_reader.vote_and_last_log_id();
+                    from.leader_id.node_id = current.leader_id.node_id;
+                }
                 encode(&Stored(raft.vote(request).await.map_err(|_| stopped())?))
             }
             PeerRpc::PreVote(payload) => {

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use openraft::raft::VoteRequest;
-use openraft::rt::WatchReceiver as _;
+use openraft::Instant as _;
 use openraft::type_config::alias::InstantOf;
-use openraft::{Instant as _, ServerState};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::error::Error;
 use crate::handle::Store;
-use crate::raft::types::{LogId, NOBODY, Raft, Types, Vote};
+use crate::raft::types::Types;
 
 impl Store {
     /// Transfers leadership to the voter `target`. Writes and reads are delayed by a few round
@@ -32,9 +30,7 @@ impl Store {
         }
         // A transfer cannot be canceled, so the target must be known to be up before it starts.
         self.wait_until_caught_up(target).await?;
-        // In its own task, because the caller may stop waiting.
         let time_limit = self.inner.timeouts.election() * 2;
-        tokio::spawn(resign_after(self.inner.raft.clone(), time_limit));
         let started = self.inner.raft.trigger().transfer_leader(target).await;
         started.map_err(|fatal| Error::Stopped(fatal.to_string()))?;
         let new_leader =
@@ -81,28 +77,5 @@ impl Store {
         caught_up.await.map(drop).map_err(|_| Error::Retry {
             reason: "the transfer target has not caught up".into(),
         })
-    }
-}
-
-/// Makes this leader a follower if it still has its current vote after `delay`.
-///
-/// A leader in a transfer sends no heartbeats and never campaigns. If it alone has the longest log, no
-/// other node can be elected either. openraft has no call that ends a term, so the leader votes for
-/// nobody in the next one. Any real candidate of that term has a greater vote.
-fn resign_after(raft: Raft, delay: Duration) -> impl Future<Output = ()> {
-    let vote = raft.server_metrics().borrow_watched().vote;
-    async move {
-        sleep(delay).await;
-        let state = raft.with_raft_state(|state| (*state.vote_ref(), state.server_state));
-        if state.await == Ok((vote, ServerState::Leader)) {
-            tracing::warn!("no successor was elected; ending this leader's term");
-            let next = Vote::new(vote.leader_id.term + 1, NOBODY);
-            let request = VoteRequest {
-                leadership_transfer: true,
-                ..VoteRequest::new(next, Some(LogId::new(next.leader_id, u64::MAX)))
-            };
-            // A failure means that Raft has stopped.
-            let _ = raft.vote(request).await;
-        }
     }
 }

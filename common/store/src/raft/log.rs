@@ -55,6 +55,10 @@ impl LogStore {
     /// # Errors
     /// Returns `InvalidData` if the scanned state is inconsistent.
     pub(crate) fn new(
+        #[cfg_attr(
+            not(feature = "mutants"),
+            expect(unused_variables, reason = "only a mutant needs it")
+        )]
         local_id: u64,
         disk: Arc<dyn Disk>,
         scan: &LogScan,
@@ -88,8 +92,7 @@ impl LogStore {
             )));
         }
         let tail = Tail {
-            vote: decode_slot(scan.vote.as_ref(), "vote")?
-                .map(|Stored(vote)| uncommit_own_vote(vote, local_id)),
+            vote: decode_slot(scan.vote.as_ref(), "vote")?.map(|Stored(vote)| vote),
             committed: decode_slot(scan.committed.as_ref(), "committed")?.map(|Stored(id)| id),
             purged,
             last,
@@ -359,20 +362,6 @@ impl RaftLogStorage<Types> for LogStore {
 /// Returns `InvalidData` if the value cannot be decoded.
 pub(crate) fn last_purged(scan: &LogScan) -> io::Result<Option<LogId>> {
     Ok(decode_slot(scan.purged.as_ref(), "purged")?.map(|Stored(id)| id))
-}
-
-/// Clears the committed flag of a vote for this node at startup.
-///
-/// openraft would otherwise resume leadership in the same term. The node may have replicated
-/// entries that it then lost, and would reuse their log ids. With an uncommitted vote, it must win
-/// a new term first. No other node depends on this flag.
-fn uncommit_own_vote(mut vote: Vote, local_id: u64) -> Vote {
-    #[cfg(feature = "mutants")]
-    if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::LeaderSurvivesRestart) {
-        return vote;
-    }
-    vote.committed &= vote.leader_id.node_id != local_id;
-    vote
 }
 
 /// Estimates the size of an entry in memory and on the wire, in bytes.

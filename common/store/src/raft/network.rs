@@ -4,6 +4,7 @@ mod pipeline;
 mod snapshot_sender;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use openraft::OptionalSend;
@@ -14,11 +15,10 @@ use openraft::network::{
     RaftNetworkFactory,
 };
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::cluster::peer::client::{Peers, decode};
@@ -30,7 +30,7 @@ use crate::metrics;
 use crate::raft::network::snapshot_sender::SendOutcome;
 use crate::raft::snapshot::SnapshotFile;
 use crate::raft::stored::{Storable, Stored};
-use crate::raft::types::{AppendResult, LogId, Peer, Snapshot, Types, Vote, any_error};
+use crate::raft::types::{AppendResult, Peer, Snapshot, Types, Vote, any_error};
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
@@ -43,8 +43,6 @@ pub(crate) struct Network {
     /// Votes and log ids that peers have acknowledged to this node.
     pub(crate) peer_acks: Arc<PeerAcks>,
     pub(crate) timeouts: RaftTimeouts,
-    /// See [`set_lost_leader`](crate::cluster::status::set_lost_leader).
-    pub(crate) lost_leader: watch::Receiver<Option<Vote>>,
     /// Highest index that each peer has ever acknowledged. Used only by a mutant.
     #[cfg(feature = "mutants")]
     pub(crate) acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
@@ -86,28 +84,26 @@ struct SentAppend {
     vote: Vote,
     /// The entry that a mutant treats as acknowledged.
     #[cfg(feature = "mutants")]
-    stale_ack: Option<LogId>,
+    stale_ack: Option<crate::raft::types::LogId>,
 }
 
 impl PeerNetwork {
     /// Encodes an append.
-    fn prepare(mut request: AppendEntriesRequest<Types>) -> RpcResult<(SentAppend, Vec<u8>)> {
-        // openraft reads the commit index after it checks that it still leads, so the index could
-        // belong to a later term, in which the follower's entries need not be valid.
-        let vote = request.vote;
-        let is_own = |commit: &LogId| commit.leader_id <= vote.leader_id;
-        request.leader_commit = request.leader_commit.filter(is_own);
+    fn prepare(request: &AppendEntriesRequest<Types>) -> RpcResult<(SentAppend, Vec<u8>)> {
         let sent = SentAppend {
-            vote,
+            vote: request.vote,
             #[cfg(feature = "mutants")]
             stale_ack: None,
         };
-        Ok((sent, encode(&request)?))
+        Ok((sent, encode(request)?))
     }
 
     async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendResult> {
-        let (sent, request) = Self::prepare(request)?;
-        let Stored(response) = self.call(PeerRpc::Append(request.into())).await?;
+        let (sent, request) = Self::prepare(&request)?;
+        let time_limit = self.network.timeouts.heartbeat();
+        let Stored(response) = self
+            .call(PeerRpc::Append(request.into()), time_limit)
+            .await?;
         self.check_and_record_ack(sent, response).await
     }
 
@@ -130,12 +126,14 @@ impl PeerNetwork {
         let acks = &self.network.peer_acks;
         match response {
             Ok(last) => acks.record(self.target, sent.vote, last),
-            Err(StreamAppendError::Conflict(missing)) => {
+            Err(AppendError::Conflict {
+                log_id: missing, ..
+            }) => {
                 if let Some(acked) = acks.contradicted(self.target, sent.vote, Some(missing)) {
                     return Err(self.report_log_reversion(acked).await);
                 }
             }
-            Err(StreamAppendError::HigherVote(_)) => {}
+            Err(AppendError::HigherVote(_)) => {}
         }
         Ok(response)
     }
@@ -143,7 +141,10 @@ impl PeerNetwork {
     /// Mutant: withholds entries whose indexes the peer has acknowledged in any term, and returns
     /// the last of them.
     #[cfg(feature = "mutants")]
-    fn withhold_acknowledged(&self, request: &mut AppendEntriesRequest<Types>) -> Option<LogId> {
+    fn withhold_acknowledged(
+        &self,
+        request: &mut AppendEntriesRequest<Types>,
+    ) -> Option<crate::raft::types::LogId> {
         let bug = crate::sim::mutants::is_active(crate::sim::mutants::Mutant::StaleAcknowledgement);
         let last = request.entries.last()?.log_id;
         let highest = *self.network.acknowledged.lock().ok()?.get(&self.target)?;
@@ -173,8 +174,12 @@ impl PeerNetwork {
         ))
     }
 
-    async fn call<T: DeserializeOwned>(&self, call: PeerRpc) -> RpcResult<T> {
-        let reply = self.network.peers.call(self.target, &self.peer, call).await;
+    /// openraft never cancels a call, and sends no heartbeat to a peer while an earlier one is in flight.
+    async fn call<T: DeserializeOwned>(&self, call: PeerRpc, time_limit: Duration) -> RpcResult<T> {
+        let reply = self.network.peers.call(self.target, &self.peer, call);
+        let reply = timeout(time_limit, reply)
+            .await
+            .map_err(|elapsed| unreachable(&elapsed))?;
         let response = reply.and_then(|reply| decode(&self.peer, &reply));
         response.map_err(|error| unreachable(&error))
     }
@@ -203,10 +208,10 @@ impl NetVote<Types> for PeerNetwork {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> RpcResult<VoteResponse<Types>> {
         let call = PeerRpc::Vote(encode(&request)?.into());
-        let Stored::<VoteResponse<Types>>(response) = self.call(call).await?;
+        let Stored::<VoteResponse<Types>>(response) = self.call(call, option.hard_ttl()).await?;
         if response.vote_granted {
             let acks = &self.network.peer_acks;
             acks.record(self.target, request.vote, None);
@@ -217,10 +222,12 @@ impl NetVote<Types> for PeerNetwork {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> RpcResult<VoteResponse<Types>> {
         let call = PeerRpc::PreVote(encode(&request)?.into());
-        self.call(call).await.map(|Stored(response)| response)
+        self.call(call, option.hard_ttl())
+            .await
+            .map(|Stored(response)| response)
     }
 }
 
@@ -245,10 +252,10 @@ impl NetTransferLeader<Types> for PeerNetwork {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Types>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<Types>> {
         let call = PeerRpc::TransferLeader(encode(&request)?.into());
-        self.call(call).await.map(Ok)
+        self.call(call, option.hard_ttl()).await.map(Ok)
     }
 }
 

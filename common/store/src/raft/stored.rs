@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::raft::types::{
-    AppendResult, Entry, LogId, Payload, Peer, RaftMembership, SnapshotMeta, StoredMembership,
-    Types, Vote, log_id,
+    AppendResult, Entry, LogId, NOBODY, Payload, Peer, RaftMembership, SnapshotMeta,
+    StoredMembership, Types, Vote, log_id,
 };
 
 /// An openraft type that has a serialized form.
@@ -219,16 +219,22 @@ impl Storable for AppendResult {
     fn to_form(&self) -> Self::Form {
         match *self {
             Ok(last) => AppendResultForm::Matched(Stored(last)),
-            Err(StreamAppendError::Conflict(id)) => AppendResultForm::Conflict(Stored(id)),
-            Err(StreamAppendError::HigherVote(vote)) => AppendResultForm::HigherVote(Stored(vote)),
+            // The hint only speeds up the search for the last matching entry.
+            Err(AppendError::Conflict { log_id, hint: _ }) => {
+                AppendResultForm::Conflict(Stored(log_id))
+            }
+            Err(AppendError::HigherVote(vote)) => AppendResultForm::HigherVote(Stored(vote)),
         }
     }
 
     fn from_form(form: Self::Form) -> Result<Self, String> {
         Ok(match form {
             AppendResultForm::Matched(last) => Ok(last.0),
-            AppendResultForm::Conflict(id) => Err(StreamAppendError::Conflict(id.0)),
-            AppendResultForm::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.0)),
+            AppendResultForm::Conflict(id) => Err(AppendError::Conflict {
+                log_id: id.0,
+                hint: None,
+            }),
+            AppendResultForm::HigherVote(vote) => Err(AppendError::HigherVote(vote.0)),
         })
     }
 }
@@ -239,14 +245,21 @@ impl Storable for VoteRequest<Types> {
 
     fn to_form(&self) -> Self::Form {
         let last = Stored(self.last_log_id);
-        (Stored(self.vote), last, self.leadership_transfer)
+        (
+            Stored(self.vote),
+            last,
+            self.leadership_transfer_from.is_some(),
+        )
     }
 
-    fn from_form((vote, last, leadership_transfer): Self::Form) -> Result<Self, String> {
+    /// The form does not name the leader that asked, so the receiver must replace [`NOBODY`].
+    fn from_form((vote, last, is_transfer): Self::Form) -> Result<Self, String> {
+        let previous_term = vote.0.leader_id.term.saturating_sub(1);
         Ok(Self {
             vote: vote.0,
             last_log_id: last.0,
-            leadership_transfer,
+            leadership_transfer_from: is_transfer
+                .then(|| Vote::new_committed(previous_term, NOBODY)),
         })
     }
 }

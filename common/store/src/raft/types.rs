@@ -42,7 +42,7 @@ pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
 pub(crate) type Snapshot = SnapshotOf<Types, SnapshotFile>;
 /// A follower's response to an append: its last matching entry, or why it rejected the append.
-pub(crate) type AppendResult = openraft::raft::StreamAppendResult<Types>;
+pub(crate) type AppendResult = openraft::raft::AppendResult<Types>;
 
 /// Returns the log id of entry `index`, created by `leader` in `term`.
 pub(crate) fn log_id(term: u64, leader: u64, index: u64) -> LogId {

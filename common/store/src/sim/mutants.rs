@@ -20,8 +20,6 @@ pub enum Mutant {
     StaleAcknowledgement,
     /// A vote is not persisted.
     VoteNotPersisted,
-    /// A leader resumes leadership in the same term after a restart.
-    LeaderSurvivesRestart,
     /// A watcher occasionally skips a revision.
     WatcherSkips,
     /// A read does not confirm that this node is still the leader.

@@ -106,20 +106,6 @@ async fn truncated_entries_in_flight_do_not_count_as_durable() {
 }
 
 #[tokio::test]
-async fn restarted_leader_does_not_resume_its_term() {
-    for (leader, committed) in [(LOCAL_ID, false), (PEER_ID, true)] {
-        let vote = codec::encode(&Stored(Vote::new_committed(3, leader))).unwrap();
-        let scan = LogScan {
-            vote: Some(vote),
-            ..LogScan::default()
-        };
-        let (_disk, log) = open(&scan);
-        let vote = log.log_reader().read_vote().await.unwrap().unwrap();
-        assert_eq!((vote.committed, vote.leader_id.term), (committed, 3));
-    }
-}
-
-#[tokio::test]
 async fn durable_entries_are_evicted_from_a_full_cache() {
     let (_disk, mut log) = open(&LogScan::default());
     for index in 0..4 {

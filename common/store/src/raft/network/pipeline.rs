@@ -42,9 +42,6 @@ struct InFlight<'a> {
 }
 
 /// Returns the responses to `input`, in order, up to the first that is not a success.
-///
-/// `input` is polled only through the returned stream. openraft shares its state with the next
-/// stream, so a background task that outlived this one would take requests from that one.
 pub(super) fn replicate(
     link: &PeerNetwork,
     input: Requests,
@@ -94,16 +91,11 @@ impl Pipeline<'_> {
     fn send(&mut self, request: AppendEntriesRequest<Types>) -> RpcResult<()> {
         let link = self.link;
         let peers = &link.network.peers;
-        // openraft pauses only the heartbeats of a leader without a quorum. Resent entries would
-        // still renew its lease on the followers, which could then never replace it.
-        if *link.network.lost_leader.borrow() == Some(request.vote) {
-            return Err(unreachable(&"this leader has lost its quorum"));
-        }
         #[cfg(feature = "mutants")]
         let mut request = request;
         #[cfg(feature = "mutants")]
         let stale_ack = link.withhold_acknowledged(&mut request);
-        let (sent, request) = PeerNetwork::prepare(request)?;
+        let (sent, request) = PeerNetwork::prepare(&request)?;
         #[cfg(feature = "mutants")]
         let sent = SentAppend { stale_ack, ..sent };
         if self.in_flight.is_empty() {

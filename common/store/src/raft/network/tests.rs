@@ -46,7 +46,6 @@ fn replicate(
         peer_acks: Arc::default(),
         peers: Arc::new(Peers::new(Some(transport), Vec::new(), &timeouts)),
         timeouts,
-        lost_leader: watch::channel(None).1,
         #[cfg(feature = "mutants")]
         acknowledged: Arc::default(),
     };
@@ -97,7 +96,13 @@ async fn silent_peer_ends_the_stream() {
 async fn follower_log_reversion_is_rejected_and_reported() {
     let (mut requests, responses) = replicate(vec![5, 6]);
     let entry = log_id(1, 1, 5);
-    for response in [Ok(Some(entry)), Err(StreamAppendError::Conflict(entry))] {
+    for response in [
+        Ok(Some(entry)),
+        Err(AppendError::Conflict {
+            log_id: entry,
+            hint: None,
+        }),
+    ] {
         requests.recv().await.unwrap().1.send(response).unwrap();
     }
     let (report, _respond) = requests.recv().await.unwrap();
@@ -107,15 +112,4 @@ async fn follower_log_reversion_is_rejected_and_reported() {
         responses[..],
         [Ok(Ok(_)), Err(RPCError::Unreachable(_))]
     ));
-}
-
-#[test]
-fn commit_index_of_a_later_term_is_not_sent() {
-    for (commit, is_sent) in [(log_id(1, 1, 4), true), (log_id(2, 1, 9), false)] {
-        let mut request = append(5);
-        request.leader_commit = Some(commit);
-        let (_, bytes) = PeerNetwork::prepare(request).unwrap();
-        let Stored::<AppendEntriesRequest<Types>>(sent) = wire::decode(&bytes).unwrap();
-        assert_eq!(sent.leader_commit.is_some(), is_sent);
-    }
 }

@@ -8,15 +8,13 @@
 use std::io;
 use std::sync::Arc;
 
-use openraft::raft::AppendEntriesRequest;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 
-use crate::raft::runtime::seeded;
 use crate::raft::snapshot::{SnapshotFile, SnapshotStore};
 use crate::raft::stored;
-use crate::raft::types::{LogId, Raft, Snapshot, SnapshotMeta, Vote};
+use crate::raft::types::{Raft, Snapshot, SnapshotMeta, Vote};
 
 /// Size of the checksum at the end of a snapshot file.
 const FOOTER_BYTES: u64 = 4;
@@ -156,11 +154,6 @@ impl SnapshotReceiver {
             partial.discard();
             return Ok(ChunkAck { vote, bytes: 0 });
         }
-        if log_contains(raft, vote, chunk.file.meta.last_log_id).await? {
-            partial.discard();
-            state.installed = Some(chunk.file);
-            return Ok(ChunkAck { vote, bytes });
-        }
         let snapshot = Snapshot {
             meta: chunk.file.meta.clone(),
             snapshot: partial.file,
@@ -173,26 +166,6 @@ impl SnapshotReceiver {
         state.installed = Some(chunk.file);
         Ok(ChunkAck { vote, bytes })
     }
-}
-
-/// Returns whether the log already contains the committed entry `last`, as when the leader has
-/// missed acknowledgments. The node then needs no snapshot.
-///
-/// openraft 0.10.0-alpha.37 mishandles a snapshot that ends inside the log or arrives while log
-/// writes are pending. The first of the two empty appends waits for those writes.
-async fn log_contains(raft: &Raft, vote: Vote, last: Option<LogId>) -> io::Result<bool> {
-    let mut contains = false;
-    for last in [None, last] {
-        let request = AppendEntriesRequest {
-            vote,
-            prev_log_id: last,
-            entries: Vec::new(),
-            leader_commit: None,
-        };
-        let response = seeded(raft.append_entries(request)).await;
-        contains = response.map_err(io::Error::other)?.is_success();
-    }
-    Ok(contains)
 }
 
 impl PartialSnapshot {
