@@ -93,8 +93,8 @@ make chaos-NAME  run a fault test:
   overlap        only its test with overlapping faults (MINUTES=2; SEED=n replays a run; needs root and libfaketime)
   mutants        reintroduce known bugs into the store; the simulation must find each one
 
-make bench-NAME  run one benchmark:
-  dataplane      the CPU time per request and the memory of a gateway, against commit $(BEFORE) (TORII_BENCH_ONLY=key)
+make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary names a version to compare with:
+  dataplane      the CPU time per request and the memory of a gateway (needs OLD; TORII_BENCH_ONLY=key)
   console        the CPU cost of the traffic counters, and the load time, updates and size of the console
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
@@ -103,18 +103,19 @@ make bench-NAME  run one benchmark:
   gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
   access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
-  edge           a request with no policy, an address rule and a token, and a route change under a policy (BIN_DIR=directory)
+  edge           a request with no policy, an address rule and a token, and a route change under a policy
+                 (needs OLD; BIN_DIR=directory)
   failover       failed requests while a Service fails over or a zone is drained, the time to recover, and the cost of the policy
   rollout        the times and rates of the health gate, the instructions that samples add to a request, and a plan among
                  5,000 routes (needs root; BIN_DIR=directory)
   first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
-  fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
-  scale          reconnects, a zone restart and bulk writes, against commit 32798c79 (TORII_BENCH_ONLY=part)
+  fleet          the cost of each zone, and a change to 1,000 zones (OLD is optional; TORII_BENCH_ZONES=n)
+  scale          reconnects, a zone restart and bulk writes (needs OLD; TORII_BENCH_ONLY=part)
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
-  unattended     the start of a gateway from disk against from its zone, and propagation against commit 32798c79
-  compare        propagation latency and zone memory against an older commit (OLD=commit)
+  unattended     the start of a gateway from disk against from its zone, and with OLD also bench-compare
+  compare        propagation latency and zone memory (needs OLD)
 endef
 
 help:
@@ -285,16 +286,15 @@ chaos-overlap = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(MINUTES),2) $(if $(SEED)
 	$(CARGO) test --workspace --test faults overlap::promises -- --ignored --nocapture
 chaos-mutants = $(CARGO) test -p torii-chaos --features mutants --test chaos mutants -- --nocapture
 
-# Exports TORII_BENCH_AGAINST, the release binary of the commit $(1). If it is already set, nothing is built.
-against = TORII_BENCH_AGAINST=$$(chaos/bench/build-commit $(1)) && export TORII_BENCH_AGAINST
-# The commit that the data plane and fleet benchmarks compare with.
-BEFORE := 2136824b
+# Exports TORII_BENCH_AGAINST, the release binary of the commit OLD. If it is already set, nothing is built.
+HAS_OLD = $(OLD)$(TORII_BENCH_AGAINST)
+against = $(if $(HAS_OLD),,$(error usage: make $@ OLD=COMMIT, or TORII_BENCH_AGAINST=BINARY. It compares with that version)) \
+	TORII_BENCH_AGAINST=$$(chaos/bench/build-commit $(OLD)) && export TORII_BENCH_AGAINST
 
-bench-dataplane = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dataplane
+bench-dataplane = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dataplane
 bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && \
 	common/console/browser/run bench.js $(OUT)/release/torii
-# 02e41c70 is the last commit without edge policies.
-bench-edge = $(call against,02e41c70) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+bench-edge = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
 bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii bench-failover target/bench/failover.json
@@ -313,14 +313,13 @@ bench-status = $(if $(BIN_DIR),TORII_BENCH_BINARY='$(abspath $(BIN_DIR))/torii',
 	$(BENCH) -p torii-bench --bench status
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
-bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
-bench-scale = $(call against,32798c79) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet -- scale
+bench-fleet = $(if $(HAS_OLD),$(against) &&) $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
+bench-scale = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet -- scale
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
 	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json
-bench-unattended = $(MAKE) bench-compare OLD=32798c79 && $(BENCH) -p torii-bench --bench unattended
-bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
-	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
+bench-unattended = $(if $(HAS_OLD),$(bench-compare),$(BUILD_RELEASE)) && $(BENCH) -p torii-bench --bench unattended
+bench-compare = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
 
 .envoy/version-$(ENVOY_VERSION):
 	@echo 'installing Envoy $(ENVOY_VERSION) into .envoy/'
