@@ -9,7 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 DEBIAN_PACKAGES = (
     "bind9-dnsutils chromium curl dpkg-dev fonts-inter fonts-jetbrains-mono iproute2 iptables libfaketime nftables nginx openssl "
-    "pdns-backend-bind pdns-server prometheus"
+    "pdns-backend-bind pdns-server prometheus unbound"
 ).split()
 # For each prerequisite, a shell command that succeeds if the host has it, and how to provide it.
 PREREQUISITES = {
@@ -55,6 +55,9 @@ PREREQUISITES = {
         for program in ("chromium", "curl", "dpkg", "micromamba", "nginx", "npm", "openssl", "prometheus", "python3")
     },
 }
+# What every host of CI has after `prepare`. This is declared and not probed, so that all hosts choose the same suites.
+CI_HOST = PREREQUISITES.keys() - {"Kuma", "Kuma recordings", "PostgreSQL", "cargo-fuzz", "the RustSec database"}
+NIGHTLY_HOST = CI_HOST | {"the RustSec database"}
 
 
 @functools.lru_cache(maxsize=None)

@@ -1,185 +1,495 @@
-"""The suites that are too long to run for every commit.
+"""The suites that are too long to run for every commit. Each is described only here.
 
-`.ci/nightly` runs the full form of each. `.ci/run` has one slot, in which it runs the short forms of one of the GROUPS or
-of one turn. Both together would take a new host with two cores over 70 minutes.
+`make test-NAME`, `make help`, the table in docs/internals/testing.md, `.ci/run` and `.ci/suites` all read this list.
+After a change, run `.ci/suites docs`.
 """
 
-import dataclasses
-import subprocess
-from typing import Optional
+from .suite import Suite
 
-# What the short forms of one turn may take together, in seconds, on two cores.
-SLOT_SECONDS = 8 * 60
-# A slow host may overrun the slot, but a turn that hangs fails.
-TURN_TIMEOUT_SECONDS = 20 * 60
 CLUSTER = ("a cluster host",)
+CLUSTER_AND_GO = (*CLUSTER, "Go")
 EDGE = ("root", "chromium", "Go", "micromamba", "npm")
 FAULTS = ("root", "iptables", "libfaketime")
+
+# The suites of this lane share the images, the installed programs and target/cluster.
+CLUSTER_LANE = "cluster"
+# Most suites of this lane share target/edge and target/tools/edge.
+PROCESS_LANE = "processes"
+
+# This file changes with the version of Envoy.
+ENVOY = "deploy/package/envoy.sha256"
+RUST = "*.rs *Cargo.toml Cargo.lock .cargo"
+STORE = "common/store common/core chaos/src"
+KDS = "common/kds zone/src/kds_client* global/src/zones*"
+ROUTING = "zone/index zone/ir zone/translate zone/render zone/pipeline/src"
+STATUS = "common/status common/api-types/src/status* common/api/src/status* global/src/status* chaos/system/tests/status"
+FAULT_TESTS = "chaos/system/src chaos/system/tests/faults deploy/local"
+EDGE_HARNESS = "chaos/edge/run chaos/edge/requirements.txt " + " ".join(
+    f"chaos/edge/{module}.py" for module in ("browser", "clients", "deployment", "resources", "services")
+)
+FAILOVER = "zone/gateway-api/src/failover.rs zone/ir/src/failover.rs zone/src/reconcilers/failover_ports.rs zone/src/cross_zone*"
+ROLLOUTS = "common/rollout common/api/src/rollouts* zone/src/rollouts* zone/src/engine/rollouts* cli/src/commands/rollout*"
+KUBERNETES = "zone/kube/src deploy/helm deploy/container chaos/kubernetes"
+GATEWAY_API = "zone/gateway-api/src docs/tutorials/gateway-api.md"
+PACKAGES = "deploy/package deploy/systemd cli/Cargo.toml zone/kube/Cargo.toml"
+
+TEST = "$CARGO test --workspace --test"
+NEXTEST = ".ci/test --workspace"
+BUILD_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD; }'
+BUILD_KUBE_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }'
+BINARIES = '"${BIN_DIR:-$OUT/debug}"'
+RUN_SCENARIOS = f"{BUILD_KUBE_UNLESS_BIN_DIR} && chaos/kubernetes/run {BINARIES}"
+RUN_EDGE = (
+    '$BUILD && env ${MINUTES:+TORII_EDGE_MINUTES="$MINUTES"} ${SEED:+TORII_EDGE_SEED="$SEED"} '
+    'chaos/edge/run "$OUT/debug/torii" pytest -k'
+)
+RUN_ROLLOUTS = (
+    f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} chaos/edge/run {BINARIES}/torii rollout -k'
+)
+RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
+# This is the oldest commit that can be upgraded.
+RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
+RUN_MANIFESTS = (
+    f"TORII_GATEWAY_API_SOURCE=$(chaos/kubernetes/install-gateway-api source) {TEST} conformance gateway_api::manifests -- --ignored"
+)
 # Naming the binary keeps `make` from using an Envoy on PATH.
 OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
 
 
-@dataclasses.dataclass(frozen=True)
-class Suite:
-    """A long suite.
-
-    `needs` has names from `host.PREREQUISITES`. `turn` names the suites that share the slot, and is None for a suite
-    that never runs there. `short` replaces `command` in `.ci/run`.
-    """
-
-    name: str
-    command: str
-    turn: Optional[str]
-    needs: tuple = ()
-    short: Optional[str] = None
-
-
-def scenarios(name, groups, needs=CLUSTER):
+def scenarios(name, groups, subject, inputs="", seconds=480, needs=CLUSTER, lane=CLUSTER_LANE, **options):
     """Returns a suite of Kubernetes scenarios, which `chaos/kubernetes/run` selects by `groups`."""
-    return Suite(f"kubernetes-{name}", f"make test-kubernetes SCENARIOS='{groups}'", f"kubernetes-{name}", needs)
+    command = f"{RUN_SCENARIOS} {groups}"
+    inputs = f"{KUBERNETES} {inputs}"
+    return Suite(f"kubernetes-{name}", f"on real clusters: {subject}", command, inputs, seconds, needs, lane=lane, **options)
 
 
-def rollouts(name, case):
+def rollouts(name, case, subject):
     """Returns a suite of the tests in chaos/rollout that `case` selects."""
-    command = f"make test-rollout CASE='{case}'"
-    return Suite(f"rollout-{name}", command, f"rollout-{name}", ("root", "nftables"), short=f"{command} MINUTES=0")
+    return Suite(
+        f"rollout-{name}",
+        f"staged rollouts with real Envoys: {subject}",
+        f"{RUN_ROLLOUTS} '{case}'",
+        inputs=f"{ROLLOUTS} chaos/rollout {EDGE_HARNESS}",
+        seconds=480,
+        needs=("root", "nftables"),
+        short="MINUTES=0",
+        lane=PROCESS_LANE,
+    )
 
 
-# Each of these runs for every eighth commit. Turns get every other commit, so their number must be odd.
-GROUPS = [
-    [
-        Suite("kubernetes-main", "make test-kubernetes SCENARIOS=main", None, CLUSTER),
-    ],
-    [
-        Suite("slow", "make test-slow", None),
-        Suite("telemetry", "make test-telemetry", None, ("prometheus",)),
-    ],
-    [
-        Suite("console", "make test-console", None, ("npm", "chromium")),
-        Suite("gateway-api-manifests", "make test-gateway-api-manifests", None, ("Go",)),
-        Suite("gateway-api", "make test-gateway-api", None, (*CLUSTER, "Go")),
-    ],
-    [
-        Suite("kubernetes-api", "make test-kubernetes-api", None, ("Kubernetes",)),
-        Suite("openapi", "make test-openapi EXAMPLES=50", None, short="make test-openapi"),
-        Suite("package", "make test-package", None, ("root", "dpkg")),
-    ],
-]
+# Of two suites with the same age, the earlier one runs first.
 SUITES = [
-    *(suite for group in GROUPS for suite in group),
-    scenarios("faults", "faults"),
-    scenarios("gateways", "gateways"),
-    scenarios("ingress", "ingress", (*CLUSTER, "Go")),
-    scenarios("tenants", "tenants", (*CLUSTER, "Go")),
-    scenarios("zones", "zones global", (*CLUSTER, "Go")),
-    scenarios("volumes", "install volumes"),
-    Suite("complexity", "make test-complexity", "routing"),
+    Suite(
+        "simulation",
+        "simulate the store, with seeds derived from the commit (MINUTES=3 of CPU time; RANDOM_SEEDS=1 runs `make chaos`)",
+        # The limit is CPU time, so a busy host completes as many runs as an idle one. The first seed is derived from the
+        # committed tree, so a failure is reproducible. Building like `make test` reuses its artifacts, whereas `cargo run`
+        # would select other features and recompile half of the workspace.
+        'if [ -n "$RANDOM_SEEDS" ]; then make chaos; else $CARGO build --workspace --bins --tests && '
+        "seed=$(git rev-parse 'HEAD^{tree}' | cksum | cut -d' ' -f1) && "
+        '"$OUT/debug/chaos" --seed "${seed}000" --busy-minutes "${MINUTES:-3}" --jobs 2; fi',
+        inputs=f"{STORE} Cargo.lock",
+        seconds=200,
+        full="RANDOM_SEEDS=1 MINUTES=30",
+        make_target="chaos-ci",
+    ),
+    Suite(
+        "slow",
+        "the guides, the slowest property tests, and short forms of chaos-system and test-status",
+        f"{NEXTEST} --ignore-default-filter -E 'not default() & not binary_id(torii-kube::real)'",
+        inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
+        "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
+        "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
+        seconds=600,
+        needs=(*FAULTS, "nftables", "curl", "openssl", "PowerDNS"),
+    ),
+    Suite(
+        "kubernetes-api",
+        "torii-kube against a real API server, whose cluster has no node",
+        '$BUILD && TORII_CLUSTER_PROGRAMS="$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && '
+        f"{NEXTEST} --profile all -E 'binary_id(torii-kube::real)'",
+        inputs="zone/kube deploy/helm common/resource/src/schema* chaos/kubernetes/install chaos/kubernetes/install-gateway-api",
+        seconds=360,
+        needs=("Kubernetes", "Go"),
+    ),
+    Suite(
+        "edge",
+        "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`; SEED=n)",
+        f'{RUN_EDGE} "$CASE"',
+        inputs="common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge* "
+        f"common/issuers chaos/edge docs/guides/security/login.md {ENVOY}",
+        seconds=480,
+        needs=EDGE,
+        short="CASE='not test_certificates'",
+        full="CASE='not test_certificates'",
+        lane=PROCESS_LANE,
+    ),
+    # It is exclusive because it runs three groups at once.
+    scenarios(
+        "main",
+        "main",
+        "the chart, the tutorial, two zones and the mesh",
+        "zone/transparent-proxy zone/dns common/vip docs/tutorials/kubernetes.md docs/install/kubernetes.md docs/install/containers.md",
+        seconds=720,
+        lane="",
+    ),
+    Suite(
+        "overlap",
+        "overlapping faults in a whole deployment (MINUTES=2; SEED=n replays a run; TORII_UPGRADE_FROM=binary)",
+        '$BUILD && env TORII_FAULTS_MINUTES="${MINUTES:-2}" ${SEED:+TORII_FAULTS_SEED="$SEED"} '
+        f"{TEST} faults overlap::promises -- --ignored --nocapture",
+        inputs=f"{KDS} common/store common/reconcile zone/ads/src zone/agent zone/src/engine* {FAULT_TESTS}",
+        seconds=270,
+        needs=FAULTS,
+        short="MINUTES=1",
+        full="MINUTES=60",
+        make_target="chaos-overlap",
+    ),
+    # On a new host, this and rollout-upgrade first build the old version.
+    Suite(
+        "upgrade",
+        "upgrade and roll back a deployment under writes and traffic (OLD=commit or TORII_UPGRADE_FROM=binary; the default is the previous release)",
+        'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh $OLD',
+        inputs=f"{KDS} common/store common/api-types proto zone/src/storage* cli/tests/e2e/upgrade*",
+        seconds=300,
+    ),
+    Suite(
+        "clippy",
+        "Clippy for tests, benchmarks and examples",
+        "$CARGO clippy --workspace --all-targets -- -D warnings",
+        inputs=f"{RUST} *clippy.toml",
+        seconds=240,
+    ),
+    Suite(
+        "rustdoc",
+        "rustdoc, with warnings as errors",
+        "RUSTDOCFLAGS='-D warnings' $CARGO doc --workspace $AS_TESTS --lib --no-deps --document-private-items",
+        inputs=RUST,
+        seconds=120,
+    ),
     Suite(
         "conformance",
-        "make test-conformance",
-        "routing",
-        short="make test-conformance TORII_CONFORMANCE_GATEWAYS=150 TORII_CONFORMANCE_REQUESTS=10000",
+        "compare the route engine with Envoy: 500 gateways, 30,000 requests (TORII_CONFORMANCE_SEED=n)",
+        'TORII_CONFORMANCE_GATEWAYS="${TORII_CONFORMANCE_GATEWAYS:-500}" TORII_CONFORMANCE_REQUESTS="${TORII_CONFORMANCE_REQUESTS:-30000}" '
+        f"{TEST} conformance -- --include-ignored --nocapture --skip gateway_api::manifests --skip gateway_api::browser",
+        inputs=f"{ROUTING} zone/explain zone/gateway-api/src zone/pipeline/tests/conformance {ENVOY}",
+        seconds=180,
+        short="TORII_CONFORMANCE_GATEWAYS=150 TORII_CONFORMANCE_REQUESTS=10000",
     ),
-    Suite("load", "make test-load", "routing"),
-    Suite("clients", "make test-clients", "routing", ("chromium", "nginx", "Go")),
-    Suite("security", "make test-security", "status"),
+    Suite(
+        "gateway-api",
+        "the conformance suite of Gateway API on a real cluster (TESTS='A B'; BIN_DIR=directory)",
+        f'{{ [ -n "$BIN_DIR$TESTS" ] || {RUN_MANIFESTS}; }} && '
+        f"{BUILD_KUBE_UNLESS_BIN_DIR} && chaos/kubernetes/conformance/run {BINARIES} $TESTS",
+        inputs=f"{KUBERNETES} zone/gateway-api/src zone/translate/src/gateway_api* common/resource/src/gateway_api*",
+        seconds=450,
+        needs=CLUSTER_AND_GO,
+        lane=CLUSTER_LANE,
+    ),
+    Suite(
+        "gateway-api-manifests",
+        "the manifests of that conformance suite, without a cluster",
+        RUN_MANIFESTS,
+        inputs="zone/gateway-api/src zone/translate/src/gateway_api* zone/pipeline/tests/conformance chaos/kubernetes/conformance/go.mod",
+        seconds=30,
+        needs=("Go",),
+    ),
+    Suite(
+        "console",
+        "drive Chromium through the web console and single sign-on; screenshots go to target/console",
+        '$BUILD && common/console/browser/run test.js "$OUT/debug/torii"',
+        inputs="common/console common/api/src/login* cli/src/commands/console* docs/guides/security/single-sign-on.md",
+        seconds=240,
+        needs=("npm", "chromium"),
+    ),
+    Suite(
+        "openapi",
+        "schemathesis against a global and a zone (EXAMPLES=n per operation)",
+        f'env ${{EXAMPLES:+TORII_OPENAPI_EXAMPLES="$EXAMPLES"}} {TEST} e2e openapi::control_planes -- --ignored --nocapture',
+        inputs="common/api/src common/api-types global/src/routes* zone/src/api* cli/tests/e2e/openapi*",
+        seconds=150,
+        full="EXAMPLES=50",
+    ),
+    Suite(
+        "security",
+        "check access control, and attack three nodes as an unauthenticated client",
+        f"$BUILD && TORII_SECURITY=long {TEST} security -- --include-ignored --nocapture",
+        inputs="common/auth common/audit common/runtime common/api/src zone/src/proxies* chaos/system/src chaos/system/tests/security",
+        seconds=120,
+    ),
     Suite(
         "status",
-        "make test-status",
-        "status",
-        ("root",),
+        "compare every status surface with real requests and writes in 300 scenarios with faults (SEED=n replays a round)",
+        f"{RUN_STATUS} generated_rounds -- --ignored --nocapture",
+        inputs=f"{STATUS} zone/src/traffic* zone/src/engine/status* zone/agent/src/traffic* zone/agent/src/endpoint_failures*",
+        seconds=210,
+        needs=("root",),
         # `make test-slow` runs the first 30 seeds.
-        short="make test-status SEED=30 TORII_STATUS_SCENARIOS=60 TORII_STATUS_UNTIMED=1",
+        short="SEED=30 TORII_STATUS_SCENARIOS=60 TORII_STATUS_UNTIMED=1",
     ),
     Suite(
         "status-changes",
-        "make test-status-changes",
-        "status",
-        short="make test-status-changes TORII_STATUS_SCENARIOS=24",
-    ),
-    Suite("overlap", "make chaos-overlap MINUTES=60", "faults", FAULTS, short="make chaos-overlap MINUTES=1"),
-    Suite("mutants", "make chaos-mutants", "mutants"),
-    Suite(
-        "gateway-api-scale",
-        "make test-gateway-api-scale",
-        "scale",
-        ("Kubernetes", "Go"),
-        short="make test-gateway-api-scale CASE=routes_survive",
+        "compare --wait, status and explain with real requests in 200 sequences of changes (SEED=n replays one)",
+        f"{RUN_STATUS} generated_scenarios -- --ignored --nocapture",
+        inputs=f"{STATUS} zone/src/engine* cli/src/commands/wait* cli/src/commands/status*",
+        seconds=150,
+        short="TORII_STATUS_SCENARIOS=24",
     ),
     Suite(
-        "kubernetes-scale",
-        "make test-kubernetes SCENARIOS=scale",
-        "scale",
-        CLUSTER,
-        short="make test-kubernetes SCENARIOS=scale TORII_INSTANCES=250",
+        "telemetry",
+        "scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard and the alerts",
+        "cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && "
+        f"{TEST} e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::",
+        inputs="common/telemetry */src/metrics* zone/ir/src/telemetry* zone/render/src/stats* deploy/alerts deploy/grafana "
+        "cli/tests/e2e/policies/telemetry* cli/tests/e2e/traffic/prometheus*",
+        seconds=120,
+        needs=("prometheus",),
+    ),
+    Suite(
+        "package",
+        "package the debug binaries, install the Debian package, and grow the installation",
+        '$BUILD -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh "$OUT/package" && '
+        f'TORII_TEST_PACKAGE="$(realpath "$OUT"/package/torii_*.deb)" {NEXTEST} --test e2e --profile all installation_grows',
+        inputs=f"{PACKAGES} cli/src/commands/run* cli/tests/e2e/docs/install* docs/install/one-command.md",
+        seconds=210,
+        needs=("root", "dpkg", "nftables", "curl"),
+    ),
+    Suite(
+        "complexity",
+        "check that the slowest parsers take linear time and memory",
+        f"{TEST} resource complexity:: -- --ignored",
+        inputs="common/resource/src common/resource/tests/resource/complexity.rs common/testing/complexity",
+        seconds=60,
+    ),
+    Suite(
+        "load",
+        "apply changes under load (TORII_LOAD_SECONDS=60)",
+        f'TORII_LOAD_SECONDS="${{TORII_LOAD_SECONDS:-60}}" {TEST} e2e load:: -- --include-ignored --nocapture',
+        inputs=f"zone/ads/src zone/src/engine* zone/render/src/warming* cli/tests/e2e/load.rs {ENVOY}",
+        seconds=90,
+    ),
+    Suite(
+        "clients",
+        "browsers, mail clients, gRPC and nginx against a gateway",
+        f"cli/tests/e2e/clients/install.sh && {TEST} e2e clients::all_clients -- --ignored --nocapture && "
+        f"{TEST} conformance gateway_api::browser -- --ignored",
+        inputs="zone/render/src/gateway* zone/render/src/http* zone/render/src/tls* zone/render/src/filters* cli/tests/e2e/clients* "
+        f"zone/pipeline/tests/conformance/gateway_api/browser* {ENVOY}",
+        seconds=150,
+        needs=("chromium", "nginx", "Go"),
+    ),
+    Suite(
+        "mutants",
+        "reintroduce known bugs into the store; the simulation must find each one",
+        "$CARGO test -p torii-chaos --features mutants --test chaos mutants -- --nocapture",
+        inputs=f"{STORE} chaos/tests/chaos/mutants.rs",
+        seconds=480,
+        make_target="chaos-mutants",
     ),
     Suite(
         "oldest-envoy",
-        f"make test-all {OLDEST_ENVOY}",
-        "faults",
-        short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
+        "test-all with the oldest supported Envoy (SHORT=1 runs only the tests of rendering and xDS)",
+        f'if [ -z "$SHORT" ]; then make test-all {OLDEST_ENVOY}; '
+        f"else make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"; fi",
+        inputs="zone/render zone/ads proto/envoy*",
+        seconds=210,
+        short="SHORT=1",
     ),
-    Suite("unattended", "make test-unattended", "unattended", ("root", "nftables", "curl"), short="make test-unattended SHORT=1"),
-    Suite("edge", "make test-edge CASE='not test_certificates'", "edge", EDGE),
-    Suite("acme", "make test-edge CASE=test_certificates", "acme", EDGE, short="make test-edge CASE=test_certificates MINUTES=2"),
-    Suite("failover", "make test-failover", "failover", ("root", "nftables", "chromium"), short="make test-failover MINUTES=0"),
-    scenarios("failover", "gateway_api_failover", (*CLUSTER, "Go")),
-    rollouts("gate", "test_gate"),
-    rollouts("changes", "test_changes"),
-    rollouts("faults", "not (test_gate or test_changes)"),
-    scenarios("rollouts", "rollouts", (*CLUSTER, "Go")),
-    # On a new host, this first builds the old version, and overruns the slot.
-    Suite("upgrade", "make test-upgrade", "upgrade"),
-    Suite("rollout-upgrade", "make test-rollout-upgrade", "upgrade"),
-    # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.
-    Suite("isolation", "make test-isolation", None),
-    Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
-    Suite("simulation", "make chaos MINUTES=30", None),
-    # `make test` runs these tests too, on a host that has Kuma's programs.
-    Suite("kuma", "make test-kuma", None, ("Kuma", "root", "nftables", "iptables", "IPv6")),
-    Suite("kubernetes-kuma", "make test-kubernetes SCENARIOS=kuma", None, (*CLUSTER, "Kuma", "iptables")),
-    # Its result can change without a commit, so it must not stop an unrelated one.
-    Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
-    # It checks the scripts of a release, which few commits change.
-    Suite("release", "make test-release", None, ("root", "dpkg", "micromamba")),
-    # On a new host, building cert-manager and external-dns takes longer than the slot.
-    Suite("kubernetes-production", "make test-kubernetes SCENARIOS='production gateway_api_global_dns'", None, (*CLUSTER, "Go")),
-    # Its warm-up alone is longer than the slot.
-    Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
-    # Each of these first builds Torii in another way, which takes longer than the slot.
-    Suite("dist", "make dist", None, ("dpkg",)),
+    Suite(
+        "unattended",
+        "expire credentials, reboot hosts, reload a gateway and rotate CAs under traffic, and run bench-unattended (SHORT=1)",
+        # The short form has longer lifetimes for a slow host, fewer of them, and no release build.
+        "env ${SHORT:+TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3} "
+        f'{TEST} e2e docs::install::unattended:: -- --ignored --nocapture && {{ [ -n "$SHORT" ] || make bench-unattended; }}',
+        inputs="zone/agent common/auth zone/src/pki* zone/src/failover* zone/src/proxies/token* global/src/ca_* "
+        "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-standby.md",
+        seconds=360,
+        needs=("root", "nftables", "curl"),
+        short="SHORT=1",
+        lane=PROCESS_LANE,
+    ),
+    Suite(
+        "acme",
+        "only the tests of test-edge that get certificates from Pebble (MINUTES=n)",
+        f"{RUN_EDGE} test_certificates",
+        inputs=f"common/issuers global/src/reconcilers/acme* {EDGE_HARNESS} chaos/edge/conftest.py chaos/edge/test_certificates.py "
+        "docs/guides/security/automatic-certificates.md",
+        seconds=480,
+        needs=EDGE,
+        short="MINUTES=2",
+        lane=PROCESS_LANE,
+    ),
+    Suite(
+        "failover",
+        "health endpoints, drains and failover in three zones (CASE=expression; MINUTES=10 without the global control plane; BIN_DIR=directory)",
+        f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_FAILOVER_MINUTES="$MINUTES"}} '
+        f'chaos/edge/run {BINARIES}/torii failover -k "$CASE"',
+        inputs=f"{FAILOVER} zone/ir/src/health_endpoint* zone/agent/src/zone_drain* global/src/reconcilers/drains* chaos/failover "
+        f"{EDGE_HARNESS} docs/guides/traffic/global-traffic.md",
+        seconds=480,
+        needs=("root", "nftables", "chromium"),
+        short="MINUTES=0",
+        lane=PROCESS_LANE,
+    ),
+    rollouts("gate", "test_gate", "bad changes"),
+    rollouts("changes", "test_changes", "good changes"),
+    rollouts("faults", "not (test_gate or test_changes)", "faults and commands"),
+    Suite(
+        "rollout-upgrade",
+        "staged rollouts beside a version that has none (builds it, unless TORII_UPGRADE_FROM=binary)",
+        RUN_ROLLOUT_UPGRADE,
+        inputs=f"{ROLLOUTS} cli/tests/e2e/upgrade*",
+        seconds=180,
+    ),
+    scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
+    scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
+    scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API, needs=CLUSTER_AND_GO),
+    scenarios(
+        "tenants",
+        "tenants",
+        "a shared Gateway, and the guide to rollouts",
+        f"{GATEWAY_API} docs/guides/security/share-a-gateway.md docs/guides/operations/kubernetes-rollouts.md",
+        needs=CLUSTER_AND_GO,
+    ),
+    # It is exclusive because it runs two groups of three clusters at once.
+    scenarios(
+        "zones",
+        "zones global",
+        "several zones, and Gateways of the global control plane",
+        "global/src/gateway_api* zone/src/failover* docs/install/kubernetes.md docs/tutorials/gateway-api-multi-cluster.md",
+        needs=CLUSTER_AND_GO,
+        lane="",
+    ),
+    scenarios("volumes", "install volumes", "installation, and the loss of volumes", "global/src/members* global/src/init*"),
+    scenarios("failover", "gateway_api_failover", "failover between zones", FAILOVER, needs=CLUSTER_AND_GO),
+    scenarios("rollouts", "rollouts", "staged rollouts", ROLLOUTS, needs=CLUSTER_AND_GO),
+    scenarios("scale", "scale", "many gateway instances (TORII_INSTANCES=n)", seconds=240, lane="", short="TORII_INSTANCES=250"),
+    Suite(
+        "gateway-api-scale",
+        "restart torii-kube and a zone with 5,000 routes, on a real API server (CASE=prefix)",
+        '$BUILD && TORII_CLUSTER_PROGRAMS="$(chaos/kubernetes/install)" '
+        f'{TEST} real -- --ignored --test-threads=1 "gateway_api::scale::$CASE"',
+        inputs="zone/kube zone/gateway-api/src zone/src/gateway_api*",
+        seconds=240,
+        needs=("Kubernetes", "Go"),
+        short="CASE=routes_survive",
+    ),
+    Suite(
+        "release",
+        "build the packages and images, sign them with a temporary key, and push them to a temporary registry",
+        "$BUILD -p torii-kube && .ci/install buildah jq mmdebstrap && export PROFILE=dev && "
+        "deploy/package/release.sh build && deploy/package/try-release.sh",
+        inputs=f"{PACKAGES} deploy/container deploy/helm/torii/Chart.yaml",
+        seconds=480,
+        needs=("root", "dpkg", "micromamba"),
+    ),
+    Suite(
+        "kuma",
+        "Kuma 2.14.3's programs against Torii (TORII_KUMA_BIN=directory)",
+        f"{NEXTEST} --test e2e --profile all kuma_programs::",
+        inputs=f"{KDS} proto/kuma cli/src/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
+        "cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md docs/guides/replace-a-kuma-zone.md",
+        seconds=900,
+        needs=("Kuma", "root", "nftables", "iptables", "IPv6", "curl", "openssl", "PostgreSQL"),
+    ),
+    scenarios(
+        "kuma",
+        "kuma",
+        "replace a Kuma zone (TORII_KUMA_BIN=directory)",
+        f"{KDS} cli/src/migrate* docs/guides/replace-a-kuma-zone-kubernetes.md",
+        seconds=600,
+        needs=(*CLUSTER, "Kuma", "iptables"),
+    ),
+    scenarios(
+        "production",
+        "production gateway_api_global_dns",
+        "the production guide, cert-manager and external-dns",
+        f"{GATEWAY_API} docs/guides/traffic/kubernetes-production.md docs/guides/traffic/cert-manager-and-external-dns.md "
+        "docs/guides/traffic/global-traffic.md",
+        seconds=1200,
+        needs=CLUSTER_AND_GO,
+        lane="",
+        not_in_ci="first builds cert-manager and external-dns",
+    ),
+    Suite(
+        "isolation",
+        "check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)",
+        f'TORII_ISOLATION_CASES="${{CASES:-400}}" TORII_ISOLATION_SEED="${{SEED:-$(date +%s)}}" {TEST} render isolation:: -- --nocapture',
+        inputs=f"{ROUTING} zone/gateway-api/src common/resource/src zone/pipeline/tests/render/isolation*",
+        seconds=600,
+        not_in_ci="`make test` has a short form",
+    ),
+    Suite(
+        "system",
+        "kill, partition and fill the disks of real processes (MINUTES=2 per test; TORII_FAULTS_SEED=n)",
+        '$BUILD && TORII_FAULTS_MINUTES="${TORII_FAULTS_MINUTES:-${MINUTES:-2}}" '
+        f"{TEST} faults -- --include-ignored --nocapture --skip soak::",
+        inputs=f"{KDS} common/store {FAULT_TESTS}",
+        seconds=900,
+        needs=FAULTS,
+        full="MINUTES=5",
+        not_in_ci="`make test-slow` has a short form",
+        make_target="chaos-system",
+    ),
+    Suite(
+        "advisories",
+        "check the dependencies against the RustSec database",
+        ".ci/tool cargo deny check advisories",
+        inputs="Cargo.lock deny.toml",
+        seconds=30,
+        # Its result can change without a commit, so it must not stop an unrelated one on any host.
+        needs=("the RustSec database",),
+    ),
+    Suite(
+        "soak",
+        "check that memory, file descriptors, threads and disk use level off (MINUTES=60; RATE=15 rounds of churn per minute)",
+        '$BUILD && env TORII_SOAK_MINUTES="${MINUTES:-60}" ${RATE:+TORII_SOAK_RATE="$RATE"} '
+        f"{TEST} faults soak:: -- --ignored --nocapture",
+        inputs=f"{KDS} common/store global/src zone/src zone/ads/src zone/agent {FAULT_TESTS}",
+        seconds=3700,
+        needs=("root",),
+        not_in_ci="takes an hour",
+    ),
+    Suite(
+        "dist",
+        "check that `make dist` succeeds",
+        "make dist",
+        inputs=f"{PACKAGES} Cargo.toml Cargo.lock .cargo",
+        seconds=3600,
+        needs=("dpkg",),
+        not_in_ci="needs a release build",
+    ),
     Suite(
         "fuzz",
+        "`make fuzz` for every target (MINUTES=2 each)",
         'for file in chaos/fuzz/fuzz_targets/*.rs; do make fuzz TARGET="$(basename "$file" .rs)" || exit; done',
-        None,
-        ("cargo-fuzz",),
+        inputs="chaos/fuzz common/resource/src common/auth/src zone/src/fuzzing.rs",
+        seconds=3600,
+        needs=("cargo-fuzz",),
     ),
 ]
-TURNS = list(dict.fromkeys(suite.turn for suite in SUITES if suite.turn))
 
-
-def commit_count():
-    return int(subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True))
-
-
-def group_of_commit():
-    """Returns the suites of the checked-out commit's group, or none if the commit has a turn."""
-    pair, is_odd = divmod(commit_count(), 2)
-    return [] if is_odd else GROUPS[pair % len(GROUPS)]
-
-
-def turn_of_commit():
-    """Returns the turn of the checked-out commit. It runs only if the commit has no group, or with `--all`."""
-    return TURNS[commit_count() % len(TURNS)]
-
-
-def run_turn(steps, turn):
-    """Runs the short forms of a turn as `steps`."""
-    print(f"== the slot has the turn {turn}; `.ci/nightly --turn {turn}` repeats it", flush=True)
-    seconds = 0
-    for suite in SUITES:
-        if suite.turn == turn:
-            remaining = max(round(TURN_TIMEOUT_SECONDS - seconds), 1)
-            seconds += steps.run(suite.short or suite.command, suite.needs, timeout=remaining).seconds
-    if seconds > SLOT_SECONDS:
-        print(f"warning: the turn {turn} took {seconds:.0f} of {SLOT_SECONDS} s; split it in {__file__}", flush=True)
+# Other selections of the tests of those suites and of `make test`. They have no record, and CI does not choose them.
+SELECTIONS = [
+    Suite("all", "`make test`, test-slow and test-kubernetes-api", f"{NEXTEST} --profile all && $CARGO test --workspace --doc"),
+    Suite("guides", "the commands in every how-to guide", f"{NEXTEST} --test e2e --profile all docs::guides::"),
+    Suite(
+        "targetref",
+        "Kuma's recorded answers for the `Mesh*` policies, with real Envoys (CASES=directory; CASE=text)",
+        'env ${CASES:+TORII_TARGETREF_CASES="$(realpath -ms "$CASES")"} ${CASE:+TORII_TARGETREF_CASE="$CASE"} '
+        f"{TEST} e2e recorded_cases:: -- --include-ignored --nocapture",
+    ),
+    Suite(
+        "kubernetes",
+        "all scenarios on real clusters, except Kuma's (SCENARIOS='a b' selects scenarios or groups; BIN_DIR=directory)",
+        f"{RUN_SCENARIOS} $SCENARIOS",
+        needs=CLUSTER_AND_GO,
+    ),
+    Suite(
+        "rollout",
+        "route tests, plans and staged rollouts (CASE=expression; MINUTES=2 of backend outage; BIN_DIR=directory)",
+        f'{{ [ -n "$CASE" ] || {TEST} e2e rollout:: -- --include-ignored --nocapture; }} && '
+        f'{RUN_ROLLOUTS} "$CASE" && {{ [ -n "$CASE" ] || {RUN_ROLLOUT_UPGRADE}; }}',
+        needs=("root", "nftables"),
+    ),
+]

@@ -1,4 +1,4 @@
-# All checks are in .ci/run so that they can run anywhere. This workflow only sets up the runner.
+# All checks are in .ci/run so that they can run anywhere. This workflow sets up the runner, and gives each stale suite another one.
 name: CI
 on:
   push:
@@ -16,11 +16,16 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The number of commits selects the long suites, and the Helm upgrade test starts from an older commit.
+          # The upgrade tests start from an older commit.
           fetch-depth: 0
+      # For h2spec and the conformance suite of Gateway API.
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --all
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
@@ -28,3 +33,43 @@ jobs:
           path: |
             target/nextest/*/junit.xml
             target/cluster
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: suites=$(.ci/suites list stale) && echo "suites=$suites" >> "$GITHUB_OUTPUT"
+  suite:
+    name: ${{ matrix.suite }}
+    needs: list
+    if: needs.list.outputs.suites != '[]'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests start from an older commit.
+          fetch-depth: 0
+      # For h2spec and the conformance suite of Gateway API.
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: ./.github/actions/setup
+      # Some tests need root to set up their networks.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/suites run ${{ matrix.suite }}
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: ${{ matrix.suite }}
+          path: |
+            target/chaos
+            target/cluster
+            target/soak
+          if-no-files-found: ignore

@@ -1,4 +1,4 @@
-# The suites are in .ci/nightly so that they can run anywhere. This workflow only gives each one a runner.
+# The suites are in .ci/lib/suites.py so that they can run anywhere. This workflow only gives each one a runner.
 name: Nightly
 on:
   schedule:
@@ -14,7 +14,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: list
-        run: echo "suites=$(.ci/nightly --list)" >> "$GITHUB_OUTPUT"
+        run: suites=$(.ci/suites list nightly) && echo "suites=$suites" >> "$GITHUB_OUTPUT"
   suite:
     name: ${{ matrix.suite }}
     needs: list
@@ -36,7 +36,7 @@ jobs:
           cache: false
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/nightly ${{ matrix.suite }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/suites run --full ${{ matrix.suite }}
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
