@@ -174,12 +174,13 @@ impl<'a> OutboundRoutes<'a, '_> {
             Err(cause) => (Category::Endpoints, cause.clone()),
             Ok(tags) => {
                 let service = name::service(tags).unwrap_or_default();
+                // Also a usable one, because its rule may be skipped.
+                consulted.push(service.to_owned());
                 let problem = match self.protocol(tags).map(Protocol::is_http) {
                     Some(false) => (Category::Configuration, NOT_HTTP),
                     None => (Category::Endpoints, "has no instances"),
                     Some(true) => return Some(weighted_destination(tags.clone(), backend.weight)),
                 };
-                consulted.push(service.to_owned());
                 (problem.0, format!("service '{service}' {}", problem.1))
             }
         };
