@@ -5,8 +5,8 @@ use std::path::Path;
 use torii_render::XdsSnapshot;
 
 use crate::support::{
-    bootstrap, envoy, golden_inputs, golden_resources, parse_resources, render_gateway_proxy,
-    validation_error,
+    bootstrap, envoy, golden_index, golden_inputs, golden_resources, parse_resources,
+    render_gateway_proxy, render_golden, validation_error,
 };
 
 /// Asserts that Envoy validates `snapshot` without deprecation warnings.
@@ -23,11 +23,8 @@ pub(crate) fn assert_accepted(envoy: &Path, label: &str, snapshot: &XdsSnapshot)
 fn envoy_accepts_all_golden_configs() {
     let envoy = envoy();
     for (name, input) in golden_inputs() {
-        assert_accepted(
-            &envoy,
-            &name,
-            &render_gateway_proxy(&golden_resources(&input), "gw").resources,
-        );
+        let index = golden_index(&input, &golden_resources(&input));
+        assert_accepted(&envoy, &name, &render_golden(&input, &index).resources);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Golden tests of both stages. Each `tests/golden/<case>.yaml` has two snapshots next to it: its IR
 //! in `<case>.ir.snap`, and the xDS resources rendered from that IR in `<case>.snap`.
 //!
-//! The first line of an input lists the sections of the snapshots, for example
-//! `# shows: routes notes`.
+//! The first lines of an input are its options, for example `# shows: routes notes`. See
+//! `docs/internals/rendering.md`.
 
 use std::fmt::Write as _;
 
@@ -10,15 +10,20 @@ use serde_json::{Map, Value, json};
 
 use torii_index::{Index, ProxyId};
 use torii_ir::Diagnostics;
-use torii_pipeline::{ConfigDocument, RedactionMode, render_gateway};
+use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_render::Rendered;
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{SidecarTranslator, zone_proxy};
 
 use crate::ir::translate_to_json;
 use crate::support::{
-    changes, gateway_view, golden_inputs, golden_resources, parse_resources, problem_lines,
+    changes, golden_index, golden_inputs, golden_option, golden_resources, golden_view,
+    parse_resources, problem_lines, render_golden,
 };
+
+fn shown_sections<'a>(name: &str, input: &'a str) -> &'a str {
+    golden_option(input, "shows").unwrap_or_else(|| panic!("{name}: '# shows: …' is missing"))
+}
 
 fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
     let document =
@@ -30,6 +35,7 @@ fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
             "endpoints" => json!(document.endpoints),
             "listeners" => json!(document.listeners),
             "routes" => json!(document.routes),
+            "tables" => json!({ "routes": document.routes, "scopes": document.scoped_routes }),
             "secrets" => json!(document.secrets),
             "runtimes" => json!(document.runtimes),
             "extensions" => json!(document.extension_configs),
@@ -92,14 +98,11 @@ fn settings(directory: &str) -> insta::Settings {
 fn ir_and_rendered_config_match_golden_files() {
     let mut settings = settings("../golden");
     for (name, input) in golden_inputs() {
-        let view = gateway_view(&golden_resources(&input), "gw");
-        let rendered = render_gateway(&view);
-        let first = input.lines().next().unwrap();
-        let shows = first
-            .strip_prefix("# shows: ")
-            .unwrap_or_else(|| panic!("{name}: '# shows: …' is missing"));
+        let index = golden_index(&input, &golden_resources(&input));
+        let rendered = render_golden(&input, &index);
+        let shows = shown_sections(&name, &input);
         settings.remove_description();
-        let ir = ir_sections(translate_to_json(&view), shows);
+        let ir = ir_sections(translate_to_json(&golden_view(&index)), shows);
         settings.bind(|| insta::assert_yaml_snapshot!(format!("{name}.ir"), ir));
         settings.set_description(input.clone());
         settings.bind(|| insta::assert_yaml_snapshot!(name, snapshot_sections(&rendered, shows)));

@@ -11,7 +11,9 @@ use torii_resource::format::universal;
 use torii_translate::Translator;
 use torii_translate::policy::telemetry::ProxyHost;
 
-use crate::support::{changes, gateway_view, golden_inputs, golden_resources, parse_resources};
+use crate::support::{
+    changes, golden_index, golden_inputs, golden_resources, golden_view, parse_resources,
+};
 
 /// Returns the IR of a proxy as `torii translate --ir` prints it.
 pub(crate) fn translate_to_json(view: &GatewayView) -> Value {
@@ -64,7 +66,7 @@ fn every_source_is_field_of_input_resource() {
         let resources = golden_resources(&input);
         let mut sources = BTreeSet::new();
         collect_sources(
-            &translate_to_json(&gateway_view(&resources, "gw")),
+            &translate_to_json(&golden_view(&golden_index(&input, &resources))),
             &mut sources,
         );
         for (key, field) in sources {

@@ -17,6 +17,7 @@ use torii_render::{Rendered, TypeUrl, XdsSnapshot};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
+use crate::traffic::table_forms::{self, Form};
 use static_envoy::StaticResources;
 pub(crate) use static_envoy::validation_error;
 pub(crate) use torii_testing::envoy;
@@ -146,11 +147,48 @@ pub(crate) fn golden_inputs() -> BTreeMap<String, String> {
     inputs
 }
 
-/// Returns the resources of a golden input, preceded by those common to all inputs.
+/// Returns the value of the line `# NAME: VALUE` at the top of a golden input.
+pub(crate) fn golden_option<'a>(input: &'a str, name: &str) -> Option<&'a str> {
+    let prefix = format!("# {name}: ");
+    let mut header = input.lines().take_while(|line| line.starts_with('#'));
+    header.find_map(|line| line.strip_prefix(&prefix))
+}
+
+/// Returns the resources of a golden input, preceded by those common to all inputs and those that it
+/// includes.
 pub(crate) fn golden_resources(input: &str) -> Vec<Arc<Resource>> {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/common");
-    let common = std::fs::read_to_string(dir.join("dataplanes.yaml")).unwrap();
-    let (mut all, _) = parse_resources(&common);
+    let includes = golden_option(input, "includes").unwrap_or_default();
+    let mut all = Vec::new();
+    for name in std::iter::once("dataplanes").chain(includes.split_whitespace()) {
+        let common = std::fs::read_to_string(dir.join(format!("{name}.yaml"))).unwrap();
+        all.extend(parse_resources(&common).0);
+    }
     all.extend(parse_resources(input).0);
     all
+}
+
+/// Returns the index of the zone that a golden input names, with these resources.
+pub(crate) fn golden_index(input: &str, resources: &[Arc<Resource>]) -> Index {
+    let zone = golden_option(input, "zone").unwrap_or_default();
+    let mut index = Index::new(zone).with_placeholders();
+    index.apply(changes(resources));
+    index
+}
+
+/// Returns the view of the gateway that golden inputs configure.
+pub(crate) fn golden_view(index: &Index) -> GatewayView {
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "gw".to_owned(),
+    };
+    index.view(&id).unwrap()
+}
+
+/// Renders the gateway of a golden input, in the form of route table that the input names.
+pub(crate) fn render_golden(input: &str, index: &Index) -> Rendered {
+    match golden_option(input, "form") {
+        Some(name) => table_forms::render(index, Form::named(name)),
+        None => render_gateway(&golden_view(index)),
+    }
 }

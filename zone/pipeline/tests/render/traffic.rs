@@ -17,7 +17,7 @@ mod retries;
 mod security;
 mod services;
 mod sidecar_routes;
-mod table_forms;
+pub(crate) mod table_forms;
 
 const MTLS: &str = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
 

@@ -30,7 +30,7 @@ pub(super) const HOSTNAMES: &str = "exact.test, '*.wildcard.test'";
 
 /// How Envoy gets a route table.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Form {
+pub(crate) struct Form {
     pub(super) scoped: bool,
     pub(super) tree: bool,
     /// Whether each prefix has its own table (decision 044).
@@ -43,23 +43,35 @@ const PLAIN: Form = Form {
     by_path: false,
 };
 
-pub(super) const FORMS: [Form; 5] = [
-    PLAIN,
-    Form {
-        scoped: true,
-        ..PLAIN
-    },
-    Form {
-        tree: true,
-        ..PLAIN
-    },
-    LARGEST,
-    Form {
-        scoped: true,
-        by_path: true,
-        ..PLAIN
-    },
-];
+const TREE: Form = Form {
+    tree: true,
+    ..PLAIN
+};
+
+const PER_HOST: Form = Form {
+    scoped: true,
+    ..PLAIN
+};
+
+const PER_PREFIX: Form = Form {
+    by_path: true,
+    ..PER_HOST
+};
+
+pub(super) const FORMS: [Form; 5] = [PLAIN, PER_HOST, TREE, LARGEST, PER_PREFIX];
+
+impl Form {
+    /// Returns the form that the line `# form:` of a golden input names.
+    pub(crate) fn named(name: &str) -> Self {
+        match name {
+            "plain" => PLAIN,
+            "tree" => TREE,
+            "per-host" => PER_HOST,
+            "per-prefix" => PER_PREFIX,
+            other => panic!("unknown form {other}: use plain, tree, per-host or per-prefix"),
+        }
+    }
+}
 
 /// The form whose routes suffice for all others.
 const LARGEST: Form = Form {
@@ -193,7 +205,7 @@ pub(super) fn api_gateway(filters: &str) -> String {
 }
 
 /// Renders the gateway `gw` as a zone would, but only with the conversions of `form`.
-pub(super) fn render(zone: &Index, form: Form) -> Rendered {
+pub(crate) fn render(zone: &Index, form: Form) -> Rendered {
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),

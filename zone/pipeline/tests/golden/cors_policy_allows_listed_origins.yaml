@@ -1,0 +1,26 @@
+# shows: routes extensions errors notes
+# includes: gateway_api
+type: Gateway
+name: edge.ns
+spec:
+  gatewayClassName: torii
+  listeners:
+  - {name: http, port: 8080, protocol: HTTP}
+---
+type: HTTPRoute
+name: shop.ns
+spec:
+  parentRefs: [{name: edge}]
+  rules:
+  - {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: shop, port: 80}]}
+---
+type: CORSPolicy
+name: web.ns
+spec:
+  targetRefs: [{kind: HTTPRoute, name: shop}]
+  allowOrigins: ['https://shop.example', 'https://*.shop.example']
+  allowCredentials: true
+  allowMethods: [GET, PUT]
+  allowHeaders: [x-tenant]
+  exposeHeaders: [x-total]
+  maxAge: 600

@@ -1,0 +1,29 @@
+# shows: routes extensions errors notes
+# includes: gateway_api
+type: Gateway
+name: edge.ns
+spec:
+  gatewayClassName: torii
+  listeners:
+  - {name: http, port: 8080, protocol: HTTP}
+---
+type: HTTPRoute
+name: shop.ns
+spec:
+  parentRefs: [{name: edge}]
+  rules:
+  - {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: shop, port: 80}]}
+---
+type: OpaqueSecret
+name: issuer.ns
+spec:
+  data: {jwks: '{"keys": [{"kty": "oct", "k": "c3ltbWV0cmljLWtleS1vZi1hdC1sZWFzdC0zMi1ieXRlcw"}]}'}
+---
+type: AuthenticationPolicy
+name: tokens.ns
+spec:
+  targetRefs: [{kind: HTTPRoute, name: shop}]
+  jwt:
+    providers: [{issuer: 'https://id.example', audiences: [api], jwks: {secretRef: {name: issuer, key: jwks}}}]
+    claimToHeaders: [{claim: [sub], header: x-user}]
+    removeToken: true
