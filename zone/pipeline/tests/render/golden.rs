@@ -4,6 +4,7 @@
 //! The first lines of an input are its options, for example `# shows: routes notes`. See
 //! `docs/internals/rendering.md`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use serde_json::{Map, Value, json};
@@ -12,6 +13,7 @@ use torii_index::{Index, ProxyId};
 use torii_ir::Diagnostics;
 use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_render::Rendered;
+use torii_resource::registry::KINDS;
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{SidecarTranslator, zone_proxy};
 
@@ -20,6 +22,27 @@ use crate::support::{
     changes, golden_index, golden_inputs, golden_option, golden_resources, golden_view,
     parse_resources, problem_lines, render_golden,
 };
+
+/// The kinds that do not change a gateway's Envoy configuration. Every other kind needs a golden case.
+const KINDS_WITHOUT_EFFECT: &[&str] = &[
+    // Only control planes read them.
+    "AccessRole",
+    "AccessRoleBinding",
+    "GlobalSecret",
+    "RolloutStrategy",
+    "ZoneRollout",
+    // They configure sidecars.
+    "HostnameGenerator",
+    "KubernetesService",
+    "MeshPassthrough",
+    "TrafficRoute",
+    "VirtualOutbound",
+    // They are stored for Kuma zones.
+    "MeshIdentity",
+    "MeshTrust",
+    "MeshZoneAddress",
+    "Workload",
+];
 
 fn shown_sections<'a>(name: &str, input: &'a str) -> &'a str {
     golden_option(input, "shows").unwrap_or_else(|| panic!("{name}: '# shows: …' is missing"))
@@ -107,6 +130,34 @@ fn ir_and_rendered_config_match_golden_files() {
         settings.set_description(input.clone());
         settings.bind(|| insta::assert_yaml_snapshot!(name, snapshot_sections(&rendered, shows)));
     }
+}
+
+/// A case counts for a kind only if its snapshot would differ without that kind.
+#[test]
+fn every_kind_that_affects_gateways_has_golden_case() {
+    let mut missing: BTreeSet<_> = KINDS.iter().map(|kind| kind.descriptor.name).collect();
+    for kind in KINDS_WITHOUT_EFFECT {
+        assert!(missing.remove(kind), "{kind} is not a kind");
+    }
+    for (name, input) in golden_inputs() {
+        let snapshot = |resources: &[_]| {
+            let rendered = render_golden(&input, &golden_index(&input, resources));
+            snapshot_sections(&rendered, shown_sections(&name, &input))
+        };
+        let resources = golden_resources(&input);
+        let complete = snapshot(&resources);
+        missing.retain(|kind| {
+            let mut others = resources.clone();
+            // Nothing can be rendered without the gateway's Dataplane.
+            others.retain(|other| other.key.kind.as_str() != *kind || &*other.key.name == "gw");
+            others.len() == resources.len() || snapshot(&others) == complete
+        });
+    }
+    assert!(
+        missing.is_empty(),
+        "no golden snapshot depends on the kinds {missing:?}: add a case to tests/golden, or list a \
+         kind that cannot affect a gateway in KINDS_WITHOUT_EFFECT"
+    );
 }
 
 #[test]
