@@ -35,6 +35,10 @@ PACKAGES = "deploy/package deploy/systemd cli/Cargo.toml zone/kube/Cargo.toml"
 
 TEST = "$CARGO test --workspace --test"
 NEXTEST = ".ci/test --workspace"
+# The tests that `make test` leaves out, and the parts into which the suites divide them.
+LEFT_OUT = f"{NEXTEST} --ignore-default-filter -E 'not default() & "
+RENDERING_TESTS = "(package(/^torii-(pipeline|index|vip|gateway-api)$/) | binary(translate))"
+END_TO_END_TESTS = "(binary(e2e) & not test(/^(docs::guides|scale)::/))"
 BUILD_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD; }'
 BUILD_KUBE_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }'
 BINARIES = '"${BIN_DIR:-$OUT/debug}"'
@@ -94,9 +98,26 @@ SUITES = [
         make_target="chaos-ci",
     ),
     Suite(
+        "rendering",
+        "the parity of the route APIs, the effect of every field, and the property tests of the index and the renderer",
+        f"{LEFT_OUT}{RENDERING_TESTS}'",
+        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/resource/src common/vip cli/tests/translate {ENVOY} "
+        ".config/nextest.toml",
+        seconds=270,
+    ),
+    Suite(
+        "end-to-end",
+        "the costlier tests of whole deployments: examples, policies, members, credentials and the standby",
+        f"{LEFT_OUT}{END_TO_END_TESTS}'",
+        inputs=f"cli/src cli/tests/e2e common/api/src common/auth common/store {KDS} global/src zone/src zone/ads/src zone/agent "
+        f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
+        seconds=400,
+        needs=("root", "nftables", "a memory cgroup", "chromium", "curl", "nginx", "openssl", "python3"),
+    ),
+    Suite(
         "slow",
-        "the guides, the slowest property tests, and short forms of chaos-system and test-status",
-        f"{NEXTEST} --ignore-default-filter -E 'not default() & not binary_id(torii-kube::real)'",
+        "the guides, the simulation's fixed scenarios, and short forms of chaos-system and test-status",
+        f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
         inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
         "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
         "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
@@ -290,7 +311,7 @@ SUITES = [
         "oldest-envoy",
         "test-all with the oldest supported Envoy (SHORT=1 runs only the tests of rendering and xDS)",
         f'if [ -z "$SHORT" ]; then make test-all {OLDEST_ENVOY}; '
-        f"else make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"; fi",
+        f"else make test {OLDEST_ENVOY} ARGS=\"--workspace --profile all -E 'package(torii-pipeline) | package(torii-ads)'\"; fi",
         inputs="zone/render zone/ads proto/envoy*",
         seconds=210,
         short="SHORT=1",
@@ -417,7 +438,7 @@ SUITES = [
         f'TORII_ISOLATION_CASES="${{CASES:-400}}" TORII_ISOLATION_SEED="${{SEED:-$(date +%s)}}" {TEST} render isolation:: -- --nocapture',
         inputs=f"{ROUTING} zone/gateway-api/src common/resource/src zone/pipeline/tests/render/isolation*",
         seconds=600,
-        not_in_ci="`make test` has a short form",
+        not_in_ci="`make test-rendering` has a short form",
     ),
     Suite(
         "system",
@@ -471,7 +492,7 @@ SUITES = [
 
 # Other selections of the tests of those suites and of `make test`. They have no record, and CI does not choose them.
 SELECTIONS = [
-    Suite("all", "`make test`, test-slow and test-kubernetes-api", f"{NEXTEST} --profile all && $CARGO test --workspace --doc"),
+    Suite("all", "`make test`, test-rendering, test-end-to-end, test-slow and test-kubernetes-api", f"{NEXTEST} --profile all && $CARGO test --workspace --doc"),
     Suite("guides", "the commands in every how-to guide", f"{NEXTEST} --test e2e --profile all docs::guides::"),
     Suite(
         "targetref",
