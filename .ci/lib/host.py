@@ -76,8 +76,6 @@ def prepare():
     """Installs what this host allows, restores the compiled dependencies, and sets the environment of a CI run."""
     os.chdir(ROOT)
     os.environ["CARGO_TERM_COLOR"] = "never"
-    # Every crate is compiled once, so incremental compilation would only add overhead.
-    os.environ.setdefault("CARGO_INCREMENTAL", "0")
     if os.geteuid() == 0 and shutil.which("apt-get"):
         if subprocess.run([".ci/install", *DEBIAN_PACKAGES], stdout=subprocess.DEVNULL).returncode:
             print("failed to install the Debian packages", flush=True)
