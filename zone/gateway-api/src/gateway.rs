@@ -152,8 +152,6 @@ impl GatewayListeners {
                     "spec.allowedListeners of Gateway {name} does not include this namespace"
                 );
                 ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
-            } else if let Some(cause) = set.unknown.in_object() {
-                ListenerOwner::rejected(set, &ApiFailure::new("Invalid", cause))
             } else {
                 let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
                 ListenerOwner::new(set, listeners, |listener| {

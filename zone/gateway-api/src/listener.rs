@@ -121,7 +121,7 @@ impl CheckedListener {
                 listener.resolved = Some(resolved);
             }
         }
-        if let Some(cause) = owner.unknown.in_item(index) {
+        if let Some(cause) = owner.unknown.for_item(index) {
             listener.rejection = Some(ApiFailure::new("UnsupportedValue", cause));
         }
         listener

@@ -48,13 +48,7 @@ pub(crate) struct CheckedRules {
 impl CheckedRules {
     pub(crate) fn new(route: &ApiObject<RouteSpec>, backends: &mut RouteBackends<'_, '_>) -> Self {
         let mut checked = Self::default();
-        // A field outside of the rules could restrict each of them.
-        let unknown = |index| {
-            route
-                .unknown
-                .in_item(index)
-                .or_else(|| route.unknown.in_object())
-        };
+        let unknown = |index| route.unknown.for_item(index);
         match &route.spec.rules {
             RuleSpecs::Http(rules) => {
                 for (index, rule) in rules.iter().enumerate() {

@@ -59,9 +59,11 @@ impl UnknownFields {
         self.in_object.as_deref()
     }
 
-    /// Returns the field in the listener or rule at `index`.
-    pub fn in_item(&self, index: usize) -> Option<&str> {
-        self.in_items.get(&index).map(String::as_str)
+    /// Returns the field in the listener or rule at `index`, or else the one outside, which could
+    /// restrict each of them.
+    pub fn for_item(&self, index: usize) -> Option<&str> {
+        let field = self.in_items.get(&index).or(self.in_object.as_ref());
+        field.map(String::as_str)
     }
 }
 

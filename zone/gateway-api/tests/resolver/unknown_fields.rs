@@ -84,13 +84,23 @@ fn field_of_listener_set_closes_only_its_own_listeners() {
     );
     assert_eq!(served_listeners(&zone), ["open"]);
 
-    let plain = "{name: plain, port: 81, protocol: HTTP}";
+    let plain = "{name: plain, port: 80, protocol: HTTP, hostname: a.com}";
     zone.put(
         SET,
         &format!("parentRef: {{name: edge, scope: a}}\nlisteners: [{plain}]"),
     );
-    assert_refused(&zone.status(SET).conditions, "spec.parentRef.scope");
-    assert_eq!(served_listeners(&zone), ["open"]);
+    zone.put(
+        "HTTPRoute infra/shop",
+        "parentRefs: [{kind: ListenerSet, name: more}]",
+    );
+    assert_refused(&zone.status(SET).conditions, "plain");
+    assert_refused(
+        &zone.status(SET).listeners[0].conditions,
+        "spec.parentRef.scope",
+    );
+    // It keeps its hostname from the Gateway's listener, and serves no route.
+    assert_eq!(served_listeners(&zone), ["open", "plain"]);
+    assert!(zone.edge().listeners[1].routes.is_empty());
 }
 
 #[test]
