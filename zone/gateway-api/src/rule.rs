@@ -8,9 +8,10 @@ mod widen;
 use std::time::Duration;
 
 use torii_resource::duration::parse_nanos;
-use torii_resource::{edge, gateway_api as api};
+use torii_resource::gateway_api as api;
 
 use crate::backend::RouteBackends;
+use crate::dependencies::ResolverInput;
 use crate::edge::PolicyLevel;
 use crate::model::{ResolvedBackend, ResolvedMatch, ResolvedRetry, ResolvedRule};
 use crate::objects::ApiObject;
@@ -54,8 +55,10 @@ impl CheckedRules {
                 for (index, rule) in rules.iter().enumerate() {
                     backends.enter_rule(rule.name.as_deref());
                     let name = rule.name.as_deref();
-                    let is_protected = unknown(index).is_some()
-                        || is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let is_protected = || {
+                        unknown(index).is_some()
+                            || is_protected(name, &rule.filters, &rule.backend_refs, backends)
+                    };
                     let matches =
                         checked.matches(&rule.matches, is_protected, matches::http, widen::http);
                     checked.add(matches, unknown(index), |resolved, field| {
@@ -69,8 +72,10 @@ impl CheckedRules {
             RuleSpecs::Grpc(rules) => {
                 for (index, rule) in rules.iter().enumerate() {
                     let name = rule.name.as_deref();
-                    let is_protected = unknown(index).is_some()
-                        || is_protected(name, &rule.filters, &rule.backend_refs, backends);
+                    let is_protected = || {
+                        unknown(index).is_some()
+                            || is_protected(name, &rule.filters, &rule.backend_refs, backends)
+                    };
                     let matches =
                         checked.matches(&rule.matches, is_protected, matches::grpc, widen::grpc);
                     checked.add(matches, unknown(index), |resolved, field| {
@@ -137,7 +142,7 @@ impl CheckedRules {
     fn matches<T: Default>(
         &mut self,
         specs: &[T],
-        is_protected: bool,
+        mut is_protected: impl FnMut() -> bool,
         convert: fn(usize, &T) -> Result<ResolvedMatch, String>,
         widen: fn(usize, &T) -> ResolvedMatch,
     ) -> RuleMatches {
@@ -152,7 +157,7 @@ impl CheckedRules {
                 }
                 Err(cause) => format!("spec.rules[{}].matches[{index}].{cause}", self.rules.len()),
             };
-            if is_protected {
+            if is_protected() {
                 matches.resolved.push(widen(index, spec));
                 matches.error.get_or_insert(format!(
                     "{cause}; a policy protects the rule, so it keeps every request that could match"
@@ -195,20 +200,42 @@ impl CheckedRules {
     }
 }
 
-/// Returns whether a filter of the rule, or a policy of the rule or its route, may refuse requests.
+/// Returns whether something may refuse the rule's requests that need not apply to another rule: a
+/// filter, a policy of the rule or its route, or an overridable policy of a parent.
 fn is_protected(
     name: Option<&str>,
     filters: &[api::Filter],
     references: &[api::HttpBackendRef],
-    backends: &RouteBackends<'_, '_>,
+    backends: &mut RouteBackends<'_, '_>,
 ) -> bool {
     let of_backends = references.iter().flat_map(|reference| &reference.filters);
     let mut filters = filters.iter().chain(of_backends);
+    if filters.any(|filter| !OPEN_FILTERS.contains(&filter.r#type.as_str())) {
+        return true;
+    }
     let mut policies = backends
         .edge
         .levels(&backends.route.key, name, POLICY_LEVELS);
-    filters.any(|filter| !OPEN_FILTERS.contains(&filter.r#type.as_str()))
-        || policies.any(|(policy, _)| edge::is_restriction(policy.resolved.kind))
+    if policies.any(|(policy, _)| policy.resolved.restricts()) {
+        return true;
+    }
+    for parent in backends.parents {
+        let gateway = backends.reader.objects.gateways.find(&parent.gateway, true);
+        let gateway = gateway.map(|gateway| &gateway.meta.key);
+        for key in gateway.into_iter().chain([&parent.key]) {
+            backends
+                .reader
+                .inputs
+                .insert(ResolverInput::Policies(key.clone()));
+            let mut policies = backends.edge.targeting(key);
+            if policies
+                .any(|(policy, _)| policy.resolved.is_overridable && policy.resolved.restricts())
+            {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Resolves a backend. Returns `None` if its weight is zero.

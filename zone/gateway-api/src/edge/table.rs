@@ -77,6 +77,11 @@ impl ResolvedPolicy {
         matches!(self.kind, "AuthorizationPolicy" | "RateLimitPolicy")
     }
 
+    /// Returns whether the policy can refuse a request. An exemption from authentication cannot.
+    pub(crate) fn restricts(&self) -> bool {
+        edge::is_restriction(self.kind) && self.content != Ok(PolicyContent::Authentication(None))
+    }
+
     /// Returns the authorization service, and the protocol that it speaks.
     pub(crate) fn service(&self) -> Option<(&BackendRef, BackendUse)> {
         let Ok(PolicyContent::Authorization {

@@ -43,8 +43,9 @@ impl GatewayResolver {
                     .invalidate(&ResolverInput::Policy(key.clone()));
                 for target in targets {
                     self.dirty_statuses.extend(self.edge.keys_for(&target));
-                    self.listener_policy_inputs
-                        .invalidate(&ResolverInput::Policies(target.clone()));
+                    let input = ResolverInput::Policies(target.clone());
+                    self.listener_policy_inputs.invalidate(&input);
+                    self.route_inputs.invalidate(&input);
                     if self.objects.routes.contains_key(&target) {
                         self.route_inputs.dirty.insert(target);
                     }

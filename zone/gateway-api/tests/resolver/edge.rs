@@ -40,6 +40,31 @@ pub(crate) fn order(name: &str, secret: &str, state: &str) -> (String, String) {
 }
 
 #[test]
+fn invalid_match_closes_rule_only_while_another_rule_could_be_less_protected() {
+    const POLICY: &str = "AuthenticationPolicy infra/login";
+    let on_route = "targetRefs: [{kind: HTTPRoute, name: shop}]";
+    let invalid = "{path: {type: RegularExpression, value: '/admin(?!/login).*'}}";
+    let mut zone = zone();
+    zone.put(
+        ROUTE,
+        &format!("parentRefs: [{{name: edge}}]\nrules: [{{matches: [{invalid}]}}]"),
+    );
+    for (policy, is_closed) in [
+        (format!("{ON_GATEWAY}\n{KEYS}\noverridable: true"), true),
+        (format!("{ON_GATEWAY}\n{KEYS}"), false),
+        (format!("{on_route}\n{KEYS}"), true),
+        (format!("{on_route}\nnone: {{}}"), false),
+    ] {
+        zone.put(POLICY, &policy);
+        let rule = &zone.route().rules[0];
+        assert_eq!(rule.is_invalid, is_closed, "{policy}");
+        assert_eq!(rule.matches.len(), usize::from(is_closed), "{policy}");
+        zone.remove(POLICY);
+        assert!(zone.route().rules[0].matches.is_empty(), "{policy}");
+    }
+}
+
+#[test]
 fn accepted_condition_gives_cause() {
     let jwt = "jwt: {providers: [{issuer: 'https://id.example'}]}";
     for (flags, target, spec, reason, message) in [
