@@ -15,13 +15,12 @@ use torii_auth::{AccessVerb, Action, Target};
 use torii_resource::kinds::{MeshProxyPatch, ProxyTemplate};
 use torii_resource::{JsonKind as _, Kind as _};
 use torii_runtime::clock;
-use torii_store::{Batch, View};
+use torii_store::{Batch, Outcome, View};
 
 use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
 use crate::authn::authz::reports::ReportFilter;
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::plan::{WriteIntent, WriteOp};
-use crate::resources::write::{self, BatchError};
+use crate::resources::write::{self, BatchError, DryRunResult};
 use crate::resources::{edge_policies, kuma_zones};
 use crate::server::http_errors::RequestRejection;
 use crate::server::json;
@@ -110,15 +109,15 @@ pub(crate) async fn plan(
         let hint = "requires permission to write it or, without the Envoy configuration, a rule that allows access READ without limits";
         return Err(Problem::from(permissions.denied("plan this change", hint)).into());
     }
-    if !admitted.can_write
-        && let Some(patch) = batch.intents.iter().find(|intent| is_patch(intent))
-    {
-        let hint = "requires permission to write the whole change, because a patch can read the secrets in a proxy's configuration";
-        let action = format!("plan a change of {}", patch.key());
-        return Err(Problem::from(permissions.denied(&action, hint)).into());
-    }
 
     let (results, before) = (admitted.results(), admitted.view);
+    if !admitted.can_write
+        && let Some(patch) = results.iter().find(|result| is_new_patch(result))
+    {
+        let hint = "requires permission to write the whole change, because a patch can read the secrets in a proxy's configuration";
+        let action = format!("plan a change of {}", patch.key);
+        return Err(Problem::from(permissions.denied(&action, hint)).into());
+    }
     let outcomes = results.iter().map(|result| (&result.key, result.outcome));
     batch.add_outcomes(&request, &before, outcomes);
     // The other warnings of a dry run read the whole store. The zones report their causes.
@@ -149,14 +148,15 @@ pub(crate) async fn plan(
     Ok(json::response(StatusCode::OK, &Plan { resources, effects }))
 }
 
-/// Returns whether the intent supplies operations that a zone runs on unmasked configuration. Even
+/// Returns whether a write supplies operations that a zone runs on unmasked configuration. Even
 /// their success or failure tells something about a secret.
-fn is_patch(intent: &WriteIntent) -> bool {
+fn is_new_patch(result: &DryRunResult) -> bool {
     let kinds = [
         MeshProxyPatch::DESCRIPTOR.name,
         ProxyTemplate::DESCRIPTOR.name,
     ];
-    matches!(intent.op, WriteOp::Put(_)) && kinds.contains(&intent.key().kind.as_str())
+    matches!(result.outcome, Outcome::Created | Outcome::Updated)
+        && kinds.contains(&result.key.kind.as_str())
 }
 
 fn authorized_parameters(request: &AuthenticatedRequest) -> Result<PlanParameters, Problem> {
