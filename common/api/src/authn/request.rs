@@ -134,7 +134,7 @@ impl AuthenticatedRequest {
             Some(barrier) if !barrier.wait_for_standby(revision).await => Err(Problem::new(
                 StatusCode::CONFLICT,
                 "Not on the standby",
-                "the change is in effect on the zone's leader, but is not on its standby, so a failover would undo it. Start the standby, or remove `peer` from the leader. The change is safe once `torii status` has no warning StandbyMissing",
+                "the change is in effect on the zone's leader, but is not on its standby, so a failover would undo it. Start the standby, which then copies it, or remove `peer` from the leader",
             )),
             _ => Ok(()),
         }
