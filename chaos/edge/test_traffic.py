@@ -126,15 +126,18 @@ def test_body_limit_spares_streams(site):
 def test_pages_replace_only_errors_of_gateway(site):
     text = "<p>Sorry: 100% of %REQ(:PATH)%</p>" + " " * 20_000
     pages = [{"statuses": [404, 503], "body": {"configMapRef": {"name": "pages", "key": "error.html"}}}]
-    # Nothing listens on the port of the service `authz`.
-    documents = [site.route("app", "/app"), site.route("down", "/down", ["authz"]), kubernetes("v1", "ConfigMap", "pages", data={"error.html": text})]
-    site.serve(*documents, policy("ErrorPagePolicy", "pages", site.on_gateway(), pages=pages))
+    documents = [site.route("app", "/app"), kubernetes("v1", "ConfigMap", "pages", data={"error.html": text})]
+    error_pages = policy("ErrorPagePolicy", "pages", site.on_gateway(), pages=pages)
+    site.serve(*documents, error_pages)
+    # Nothing listens on the port of the service `authz`. If an earlier test has revealed that, --wait would report it.
+    site.serve(*documents, error_pages, site.route("down", "/down", ["authz"]), flags=())
+    wait_until(lambda: site.status("/down") == 503)
     answers = [(own.status, own.body.decode() == text) for own in (site.get(path, HTML) for path in ("/none", "/down", "/app/unavailable"))]
     assert answers == [(404, True), (503, True), (503, False)]
     assert site.get("/none", {"accept": "application/json"}).body.decode() != text
 
     maintenance = {"retryAfter": "10m", "exceptSourceIPs": ["127.0.0.2"]}
-    site.serve(documents[0], documents[2], policy("ErrorPagePolicy", "pages", site.on_gateway(), pages=pages, maintenance=maintenance))
+    site.serve(*documents, policy("ErrorPagePolicy", "pages", site.on_gateway(), pages=pages, maintenance=maintenance))
     closed = site.get("/app", HTML)
     assert (closed.status, closed.headers["retry-after"], closed.body.decode()) == (503, "600", text)
     assert site.get("/app").headers["retry-after"] == "600"
