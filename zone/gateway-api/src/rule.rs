@@ -159,7 +159,7 @@ impl CheckedRules {
             };
             if is_protected() {
                 matches.resolved.push(widen(index, spec));
-                matches.error.get_or_insert(format!(
+                matches.error.get_or_insert_with(|| format!(
                     "{cause}; a policy protects the rule, so it keeps every request that could match"
                 ));
             } else {
