@@ -81,7 +81,7 @@ def rollouts(name, case, subject):
     )
 
 
-# Of two suites with the same age, the earlier one runs first.
+# Of two suites with the same age, the earlier one runs first. Those for one area come before those that most changes make stale.
 SUITES = [
     Suite(
         "simulation",
@@ -96,33 +96,6 @@ SUITES = [
         seconds=200,
         full="RANDOM_SEEDS=1 MINUTES=30",
         make_target="chaos-ci",
-    ),
-    Suite(
-        "rendering",
-        "the parity of the route APIs, the effect of every field, and the property tests of the index and the renderer",
-        f"{LEFT_OUT}{RENDERING_TESTS}'",
-        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/resource/src common/vip cli/tests/translate {ENVOY} "
-        ".config/nextest.toml",
-        seconds=270,
-    ),
-    Suite(
-        "end-to-end",
-        "the costlier tests of whole deployments: examples, policies, members, credentials and the standby",
-        f"{LEFT_OUT}{END_TO_END_TESTS}'",
-        inputs=f"cli/src cli/tests/e2e common/api/src common/auth common/store {KDS} global/src zone/src zone/ads/src zone/agent "
-        f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
-        seconds=400,
-        needs=("root", "nftables", "a memory cgroup", "chromium", "curl", "nginx", "openssl", "python3"),
-    ),
-    Suite(
-        "slow",
-        "the guides, the simulation's fixed scenarios, and short forms of chaos-system and test-status",
-        f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
-        inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
-        "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
-        "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
-        seconds=600,
-        needs=(*FAULTS, "nftables", "curl", "openssl", "PowerDNS"),
     ),
     Suite(
         "kubernetes-api",
@@ -173,6 +146,33 @@ SUITES = [
         'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh $OLD',
         inputs=f"{KDS} common/store common/api-types proto zone/src/storage* cli/tests/e2e/upgrade*",
         seconds=300,
+    ),
+    Suite(
+        "rendering",
+        "the parity of the route APIs, the effect of every field, and the property tests of the index and the renderer",
+        f"{LEFT_OUT}{RENDERING_TESTS}'",
+        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/resource/src common/vip cli/tests/translate {ENVOY} "
+        ".config/nextest.toml",
+        seconds=270,
+    ),
+    Suite(
+        "end-to-end",
+        "the costlier tests of whole deployments: examples, policies, members, credentials and the standby",
+        f"{LEFT_OUT}{END_TO_END_TESTS}'",
+        inputs=f"cli/src cli/tests/e2e common/api/src common/auth common/store {KDS} global/src zone/src zone/ads/src zone/agent "
+        f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
+        seconds=400,
+        needs=("root", "nftables", "a memory cgroup", "chromium", "curl", "nginx", "openssl", "python3"),
+    ),
+    Suite(
+        "slow",
+        "the guides, the simulation's fixed scenarios, and short forms of chaos-system and test-status",
+        f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
+        inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
+        "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
+        "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
+        seconds=600,
+        needs=(*FAULTS, "nftables", "curl", "openssl", "PowerDNS"),
     ),
     Suite(
         "clippy",
