@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# openraft 0.10.2: `add_learner` also changes the voters if the cluster is in a joint configuration, and it keeps
+# openraft 0.10.0-alpha.37: `add_learner` also changes the voters if the cluster is in a joint configuration, and it keeps
 # the removed voters although their removal had `retain = false`.
 #
 # Expected: adding a learner changes no voters, or it completes the removal as it was requested.
@@ -25,8 +25,10 @@ version = "0.0.0"
 edition = "2024"
 
 [dependencies]
-openraft = { version = "=0.10.2", default-features = false, features = ["tokio-rt"] }
-openraft-memstore = "=0.10.2"
+openraft = { version = "=0.10.0-alpha.37", default-features = false, features = ["tokio-rt"] }
+openraft-memstore = "=0.10.0-alpha.37"
+openraft-rt = "=0.10.0-alpha.37"
+openraft-rt-tokio = "=0.10.0-alpha.37"
 tokio = { version = "1", features = ["macros", "rt", "test-util", "time"] }
 
 [profile.dev]
@@ -73,7 +75,7 @@ impl RaftNetworkFactory<C> for Network {
 impl RaftNetworkV2<C> for Network {
     type SnapshotData = Cursor<Vec<u8>>;
     async fn append_entries(&mut self, request: AppendEntriesRequest<C>, _: RPCOption)
-        -> Result<AppendResult<C>, RPCError<C>> {
+        -> Result<AppendEntriesResponse<C>, RPCError<C>> {
         Ok(self.node(self.1).await.append_entries(request).await.unwrap())
     }
     async fn vote(&mut self, request: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {

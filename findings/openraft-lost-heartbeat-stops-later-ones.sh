@@ -25,7 +25,7 @@ edition = "2024"
 
 [dependencies]
 openraft = { version = "=0.10.2", default-features = false, features = ["tokio-rt"] }
-openraft-memstore = "=0.10.2"
+futures = "0.3"
 tokio = { version = "1", features = ["macros", "rt", "test-util", "time"] }
 
 [profile.dev]
@@ -33,6 +33,71 @@ debug = false
 
 [workspace]
 TOML
+
+cat >src/store.rs <<'RUST'
+//! A log in memory that is never truncated, and a state machine without data.
+
+use std::io::{Cursor, Result};
+use std::ops::RangeBounds;
+use std::sync::{Arc, Mutex};
+
+use futures::{Stream, TryStreamExt};
+use openraft::storage::*;
+use openraft::type_config::alias::*;
+
+openraft::declare_raft_types!(pub C: D = u8, R = (), NodeId = u64, Node = ());
+
+type Data = Cursor<Vec<u8>>;
+
+#[derive(Clone, Default)]
+pub struct Store(Arc<Mutex<(Option<VoteOf<C>>, Vec<EntryOf<C>>)>>);
+
+impl RaftLogReader<C> for Store {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Send>(&mut self, range: R) -> Result<Vec<EntryOf<C>>> {
+        Ok(self.0.lock().unwrap().1.iter().filter(|entry| range.contains(&entry.log_id.index)).cloned().collect())
+    }
+    async fn read_vote(&mut self) -> Result<Option<VoteOf<C>>> { Ok(self.0.lock().unwrap().0) }
+}
+
+impl RaftLogStorage<C> for Store {
+    type LogReader = Self;
+    async fn get_log_state(&mut self) -> Result<LogState<C>> { Ok(LogState::default()) }
+    async fn get_log_reader(&mut self) -> Self { self.clone() }
+    async fn save_vote(&mut self, vote: &VoteOf<C>) -> Result<()> {
+        self.0.lock().unwrap().0 = Some(*vote);
+        Ok(())
+    }
+    async fn append<I: IntoIterator<Item = EntryOf<C>> + Send>(&mut self, entries: I, flushed: IOFlushed<C>) -> Result<()> {
+        self.0.lock().unwrap().1.extend(entries);
+        flushed.io_completed(Ok(()));
+        Ok(())
+    }
+    async fn truncate_after(&mut self, _: Option<LogIdOf<C>>) -> Result<()> { unreachable!() }
+    async fn purge(&mut self, _: LogIdOf<C>) -> Result<()> { unreachable!() }
+}
+
+impl RaftStateMachine<C> for Store {
+    type SnapshotData = Data;
+    type SnapshotBuilder = Self;
+    async fn applied_state(&mut self) -> Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> { Ok(Default::default()) }
+    async fn apply<S: Stream<Item = Result<EntryResponder<C>>> + Unpin + Send>(&mut self, mut entries: S) -> Result<()> {
+        while let Some((_, responder)) = entries.try_next().await? {
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+        }
+        Ok(())
+    }
+    async fn get_snapshot_builder(&mut self) -> Self { self.clone() }
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: Data) -> Result<()> { unreachable!() }
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<C, Data>>> { Ok(None) }
+}
+
+impl RaftSnapshotBuilder<C> for Store {
+    type SnapshotData = Data;
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<C, Data>> { unreachable!() }
+}
+RUST
 
 cat >src/main.rs <<'RUST'
 use std::collections::BTreeSet;
@@ -46,13 +111,15 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::*;
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft_memstore::{MemStateMachine, TypeConfig as C, new_mem_store};
 use tokio::time::{sleep, timeout};
+
+mod store;
+use store::{C, Store};
 
 /// The link from the leader to its learner.
 #[derive(Default)]
 struct Link {
-    learner: OnceLock<Raft<C, Arc<MemStateMachine>>>,
+    learner: OnceLock<Raft<C, Store>>,
     has_timeout: bool,
     loses_next: AtomicBool,
     delivered: AtomicU32,
@@ -94,8 +161,8 @@ impl RaftNetworkV2<C> for Network {
 async fn heartbeats_continue(has_timeout: bool) -> bool {
     let link = Arc::new(Link { has_timeout, ..Link::default() });
     let start = async |id| {
-        let (log, state_machine) = new_mem_store();
-        Raft::new(id, Arc::new(Config::default()), Network(link.clone()), log, state_machine).await.unwrap()
+        let store = Store::default();
+        Raft::new(id, Arc::new(Config::default()), Network(link.clone()), store.clone(), store).await.unwrap()
     };
     let leader = start(1).await;
     assert!(link.learner.set(start(2).await).is_ok());
