@@ -1,4 +1,5 @@
-//! Compares the control plane's defaults and rules for Gateway API with those of the real CRDs.
+//! Compares the control plane's defaults and rules for Gateway API with those of the real CRDs. The cases have
+//! no invalid regular expression, which only the control plane rejects.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

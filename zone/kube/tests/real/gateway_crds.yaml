@@ -58,7 +58,7 @@ HTTPRoute:
   - {parentRefs: [{name: a, port: 1}, {name: a, port: 2}]}
   - {rules: [{name: a}, {name: a}]}
   - {rules: [{sessionPersistence: {}}]}
-  - {rules: [{matches: [{path: {type: RegularExpression, value: '('}}, {path: {value: /a%20b/.c/}}]}]}
+  - {rules: [{matches: [{path: {type: RegularExpression, value: '(a)'}}, {path: {value: /a%20b/.c/}}]}]}
   - {rules: [{matches: [{path: {value: /a//b}}]}]}
   - {rules: [{matches: [{path: {value: /a/../b}}]}]}
   - {rules: [{matches: [{path: {value: /a/.}}]}]}
@@ -86,7 +86,7 @@ GRPCRoute:
         filters: [{type: RequestHeaderModifier, requestHeaderModifier: {}}]
         backendRefs: [{name: a, port: 1}]
   - {rules: [{matches: [{method: {}}]}]}
-  - {rules: [{matches: [{method: {type: RegularExpression, service: '('}}]}]}
+  - {rules: [{matches: [{method: {type: RegularExpression, service: '(a)'}}]}]}
   - {rules: [{filters: [*redirect]}]}
 TLSRoute:
   - {hostnames: ['*.a.io'], rules: &stream [{name: a, backendRefs: [{name: a, port: 1, weight: 1}]}]}
