@@ -2,7 +2,7 @@
 //! KDS server, and zone status.
 //!
 //! This crate renders no Envoy configuration and does not depend on the zone crates. The types that
-//! it shares with them are in `torii-proto` and `torii-kds`.
+//! it shares with them are in `torii-status-proto` and `torii-kds`.
 
 mod admission;
 mod adoption;

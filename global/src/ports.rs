@@ -11,11 +11,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use torii_auth::tls::{CertificateFiles, ReloadableCert, ReloadableTrustStore, TlsError};
-use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
-use torii_proto::torii::traffic::v1::traffic_peer_server::TrafficPeerServer;
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
+use torii_status_proto::status::v1::status_peer_server::StatusPeerServer;
+use torii_status_proto::traffic::v1::traffic_peer_server::TrafficPeerServer;
 use torii_store::Store;
 
 use crate::config::{GlobalConfig, HTTP_PORT, PEER_PORT};

@@ -17,10 +17,10 @@ use tonic::Request;
 
 use torii_api::Problem;
 use torii_api_types::status::ReportedZone;
-use torii_proto::torii::status::v1::query_peer_client::QueryPeerClient;
-use torii_proto::torii::status::v1::query_peer_server::QueryPeerServer;
-use torii_proto::torii::status::v1::{Query, QueryResult, ZoneQuery};
 use torii_runtime::clock;
+use torii_status_proto::status::v1::query_peer_client::QueryPeerClient;
+use torii_status_proto::status::v1::query_peer_server::QueryPeerServer;
+use torii_status_proto::status::v1::{Query, QueryResult, ZoneQuery};
 use torii_store::{Member, Store};
 
 use crate::dial::Dialer;

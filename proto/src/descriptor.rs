@@ -43,7 +43,7 @@ static ENVOY: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(bytes.as_slice()).expect("committed Envoy descriptors should decode")
 });
 
-/// Returns the pool with all `kuma.*` and `torii.*` messages.
+/// Returns the pool with the `kuma.*` and `torii.*` messages of this crate.
 pub fn kuma() -> &'static DescriptorPool {
     &KUMA
 }

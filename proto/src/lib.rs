@@ -1,5 +1,5 @@
-//! Protobuf definitions: Kuma's resources and KDS, Torii's peer and status services, and Envoy's
-//! API.
+//! Protobuf definitions: Kuma's resources and KDS, Torii's peer services, and Envoy's API. The
+//! status and traffic messages are in `torii-status-proto`.
 //!
 //! This crate contains only generated code and descriptors. It has no business logic and no
 //! handwritten message types.

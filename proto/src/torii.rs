@@ -1,5 +1,4 @@
-//! Torii's own services: Raft and status exchange between global nodes, and status reports from
-//! zones.
+//! The services between the nodes of the global control plane: Raft and membership.
 
 #![allow(
     missing_docs,
@@ -25,19 +24,5 @@ pub mod members {
 pub mod peer {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/torii.peer.v1.rs"));
-    }
-}
-
-/// `torii.status.v1`
-pub mod status {
-    pub mod v1 {
-        include!(concat!(env!("OUT_DIR"), "/torii.status.v1.rs"));
-    }
-}
-
-/// `torii.traffic.v1`
-pub mod traffic {
-    pub mod v1 {
-        include!(concat!(env!("OUT_DIR"), "/torii.traffic.v1.rs"));
     }
 }

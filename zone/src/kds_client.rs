@@ -38,9 +38,9 @@ use torii_api_types::status::ProblemCode;
 use torii_auth::{TrustBundle, Validity};
 use torii_kds::kuma::ZoneInstanceId;
 use torii_kds::receiver::InvalidResource;
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::{KindName, ResourceKey, kinds};
 use torii_runtime::{Backoff, clock};
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::{Error, Store};
 
 use crate::api::proxy_query::ProxyQueryHandler;

@@ -6,9 +6,9 @@ use prost::Message as _;
 
 use torii_api::admin::problems;
 use torii_api_types::status::{ProblemCode, wire_name};
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::DiskState;
 
 /// Creates a problem for a resource, not attributed to any proxy.

@@ -22,8 +22,8 @@ use tokio::time::MissedTickBehavior;
 
 use torii_api::traffic::ZoneTrafficReports;
 use torii_api_types::traffic::STEP;
-use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_runtime::clock;
+use torii_status_proto::traffic::v1::ReceivedTraffic;
 
 pub(crate) use by_proxy::{CountsByProxy, ProxyCollector};
 pub(crate) use health::TrafficHealth;

@@ -7,7 +7,6 @@ use torii_api_types::gateway_api::configuration_problems;
 use torii_index::{Index, ProxyId};
 use torii_ir::{Category, Diagnostic, ResourceRef};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_api::{
     self, BackendService, GATEWAY_TAG, GLOBAL_CLASS, Gateway, NamespacedName, SourceMeta, label,
     service_name,
@@ -17,6 +16,7 @@ use torii_resource::kinds::Dataplane;
 use torii_resource::labels::ORIGIN_GLOBAL;
 use torii_resource::meta::label as common;
 use torii_resource::{Kind as _, Resource};
+use torii_status_proto::status::v1::Severity;
 
 /// The address of a generated proxy, from a range for documentation (RFC 5737).
 const ADDRESS: &str = "192.0.2.1";

@@ -19,8 +19,8 @@ use torii_proto::torii::members::v1::MemberRequest;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::peer::v1::RaftRequest;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
-use torii_proto::torii::status::v1::WatchStatusRequest;
-use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
+use torii_status_proto::status::v1::WatchStatusRequest;
+use torii_status_proto::status::v1::status_peer_client::StatusPeerClient;
 
 use crate::leader::route_document;
 use crate::members::{read_log, wait_for_members};

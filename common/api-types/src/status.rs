@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use torii_auth::Validity;
-use torii_proto::torii::status::v1 as wire;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1 as wire;
 
 use crate::rollout::RolloutZoneStatus;
 use crate::{is_default, known_or_default};

@@ -15,10 +15,10 @@ use tokio::sync::watch;
 
 use torii_api_types::traffic::{STEP, TrafficQuery, TrafficReport};
 use torii_auth::Identity;
-use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, Mode};
 use torii_runtime::clock;
+use torii_status_proto::traffic::v1::ReceivedTraffic;
 
 use crate::api::Api;
 use crate::authn::request::AuthenticatedRequest;

@@ -6,9 +6,9 @@ use prost_types::Timestamp;
 
 use torii_proto::envoy::service::discovery::v3::Resource as WireResource;
 use torii_proto::kuma::mesh::v1alpha1::KumaResource;
-use torii_proto::torii::status::v1::{ProxyActivity, ProxyReport};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
+use torii_status_proto::status::v1::{ProxyActivity, ProxyReport};
 
 use crate::key::WireKey;
 use crate::scope::SyncEntry;

@@ -11,9 +11,9 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use rand_distr::{Binomial, LogNormal, Poisson};
 use torii_api_types::rollout::{GateScope, RolloutZoneState as State};
-use torii_proto::torii::traffic::v1::Counts;
 use torii_resource::ResourceKey;
 use torii_rollout::gate::{GateInput, HealthGate, ProxyCounts, StageGoal};
+use torii_status_proto::traffic::v1::Counts;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use torii_api_types::rollout::{
     GateScope, RolloutZoneState as State, RolloutZoneStatus, Signal, SignalEvidence,
 };
-use torii_proto::torii::traffic::v1::Counts;
+use torii_status_proto::traffic::v1::Counts;
 
 use scope::{Baseline, Ratio, ScopeHistory};
 

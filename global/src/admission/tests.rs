@@ -10,11 +10,11 @@ use tokio_util::sync::CancellationToken;
 use torii_api::{AdmissionHooks as _, PlannedWrite, Problem, ProjectedState};
 use torii_api_types::status::ZoneKind;
 use torii_proto::kuma::system::v1alpha1 as system;
-use torii_proto::torii::status::v1::NodeStatus;
 use torii_resource::format::universal;
 use torii_resource::kinds::Secret;
 use torii_resource::{Mode, Resource, ResourceKey, Revision, Stamp, admit};
 use torii_runtime::clock;
+use torii_status_proto::status::v1::NodeStatus;
 use torii_store::{Change, Membership, Node, Op, Proposal, Store, View, node_id};
 
 use super::GlobalAdmissionHooks;

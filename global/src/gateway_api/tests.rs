@@ -7,12 +7,12 @@ use torii_api::resources::system_change::{copy, create, remove};
 use torii_api_types::gateway_api::{ApiObjectId, ReportForm, next_report};
 use torii_api_types::status::ZoneKind;
 use torii_proto::kuma::system::v1alpha1::{Zone as ZoneSpec, zone};
-use torii_proto::torii::status::v1::ZoneReport;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, find};
 use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName, is_kind};
 use torii_resource::kinds::Zone;
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey, Stamp};
+use torii_status_proto::status::v1::ZoneReport;
 use torii_store::{Proposal, StoreConfig};
 
 use super::placement::GatewayPlacement;

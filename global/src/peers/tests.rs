@@ -5,9 +5,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use torii_api_types::status::ZoneKind;
-use torii_proto::torii::status::v1::ZoneReport;
-use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
 use torii_runtime::{ServeOptions, bind, serve_tls};
+use torii_status_proto::status::v1::ZoneReport;
+use torii_status_proto::status::v1::status_peer_server::StatusPeerServer;
 use torii_store::Member as Peer;
 
 use super::{members, server_tls};

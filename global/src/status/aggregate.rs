@@ -12,10 +12,10 @@ use torii_api_types::status as document;
 use torii_api_types::status::{ProblemCode, ZoneKind, wire_name};
 use torii_auth::Validity;
 use torii_kds::kuma::ZoneInstanceId;
-use torii_proto::torii::status::v1::{
+use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::{
     NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
 };
-use torii_resource::ResourceKey;
 
 use super::zone_document::{unknown_zone, zone_document};
 

@@ -14,12 +14,12 @@ use tonic::{Request, Response, Status};
 use torii_api::{Problem, admin::expiry};
 use torii_api_types::status as document;
 use torii_kds::kuma::ZoneInstanceId;
-use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
-use torii_proto::torii::status::v1::status_peer_server::StatusPeer;
-use torii_proto::torii::status::v1::{NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport};
 use torii_resource::kinds::{Zone, ZoneDrain};
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
+use torii_status_proto::status::v1::status_peer_client::StatusPeerClient;
+use torii_status_proto::status::v1::status_peer_server::StatusPeer;
+use torii_status_proto::status::v1::{NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport};
 use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
 use super::aggregate::{Connection, Disconnect, ReportStream, SentStatuses, StatusAggregate};
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn peer_receives_only_the_changed_statuses_of_gateway_api_objects() {
-        use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
+        use torii_status_proto::status::v1::{GatewayApiObject, GatewayApiReport};
 
         let [local, peer] =
             ["n1", "n2"].map(|node| SharedStatus::new(node, CancellationToken::new()));

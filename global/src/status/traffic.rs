@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use torii_api::traffic::{TrafficByZone, ZoneTrafficReports};
-use torii_proto::torii::traffic::v1::traffic_peer_client::TrafficPeerClient;
-use torii_proto::torii::traffic::v1::traffic_peer_server::TrafficPeer;
-use torii_proto::torii::traffic::v1::{ReceivedTraffic, WatchTrafficRequest, ZoneTrafficReport};
 use torii_runtime::{Backoff, clock};
+use torii_status_proto::traffic::v1::traffic_peer_client::TrafficPeerClient;
+use torii_status_proto::traffic::v1::traffic_peer_server::TrafficPeer;
+use torii_status_proto::traffic::v1::{ReceivedTraffic, WatchTrafficRequest, ZoneTrafficReport};
 use torii_store::Member;
 
 use crate::dial::Dialer;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use torii_api_types::status::{self as document, ProblemCode, ReportedProblem};
 use torii_auth::Validity;
-use torii_proto::torii::status::v1::{ProxyReport, ZoneState};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
+use torii_status_proto::status::v1::{ProxyReport, ZoneState};
 
 /// Maximum size of a zone's report about rollouts.
 const MAX_ROLLOUT_BYTES: usize = 1 << 20;

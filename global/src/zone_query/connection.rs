@@ -5,8 +5,8 @@ use axum::{Extension, Json};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::tokens::ZoneConnection;
 use torii_auth::Action;
-use torii_proto::torii::status::v1::ConnectionQuery;
-use torii_proto::torii::status::v1::query::Subject;
+use torii_status_proto::status::v1::ConnectionQuery;
+use torii_status_proto::status::v1::query::Subject;
 use utoipa_axum::routes;
 
 use super::select_zone::new_query;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use torii_api::Problem;
 use torii_api_types::explain::{Explanation, RequestOutcome};
 use torii_api_types::status::{ReportedProxyType, ReportedZone, ZoneKind};
-use torii_proto::torii::status::v1::query::Subject;
+use torii_status_proto::status::v1::query::Subject;
 
 use super::select_zone::{ERROR_TITLE, new_query};
 use super::{MAX_CONCURRENT_ZONES, QUERY_TIMEOUT, ZoneQueryRouter, bad_gateway};

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use torii_api::{SigningKeyUsage, SigningKeyUsers};
 use torii_api_types::status::ReportedZone;
-use torii_proto::torii::status::v1::SigningKeyQuery;
-use torii_proto::torii::status::v1::query::Subject;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::SigningKeyQuery;
+use torii_status_proto::status::v1::query::Subject;
 
 use super::ZoneQueryRouter;
 use super::select_zone::new_query;

@@ -2,8 +2,8 @@
 
 use tonic::{Request, Response, Status};
 
-use torii_proto::torii::status::v1::query_peer_server::QueryPeer;
-use torii_proto::torii::status::v1::{QueryResult, ZoneQuery};
+use torii_status_proto::status::v1::query_peer_server::QueryPeer;
+use torii_status_proto::status::v1::{QueryResult, ZoneQuery};
 
 use super::streams::ZoneQueryStreams;
 

@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 use torii_api::{PlanSource, Problem, ProposedChange};
 use torii_api_types::plan::{PlanEffects, PlanParameters, UnknownEffect};
 use torii_api_types::status::{ReportedZone, ZoneKind};
-use torii_proto::torii::status::v1::PlanQuery;
-use torii_proto::torii::status::v1::query::Subject;
 use torii_runtime::blocking_pool;
+use torii_status_proto::status::v1::PlanQuery;
+use torii_status_proto::status::v1::query::Subject;
 
 use super::select_zone::new_query;
 use super::{MAX_CONCURRENT_ZONES, QUERY_TIMEOUT, ZoneQueryRouter};

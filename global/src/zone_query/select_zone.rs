@@ -8,11 +8,11 @@ use serde_json::Value;
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_api_types::status::{ReportedZone, ZoneKind};
-use torii_proto::torii::status::v1::Query;
-use torii_proto::torii::status::v1::query::Subject;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_status_proto::status::v1::Query;
+use torii_status_proto::status::v1::query::Subject;
 use torii_store::View;
 
 use super::{ZoneQueryRouter, to_http_response};

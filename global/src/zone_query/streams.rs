@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{mpsc, oneshot};
 
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest, Query, QueryResult};
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest, Query, QueryResult};
 
 /// Maximum number of queued queries per zone. Further queries are rejected.
 const MAX_QUEUED_QUERIES: usize = 16;

@@ -11,9 +11,9 @@ use torii_kds::receiver::ReceiverRequest;
 use torii_kds::scope::SyncOrigin;
 use torii_kds::{WireKey, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
-use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Kind as _, KindName};
+use torii_status_proto::status::v1::ProxyReport;
 
 use super::hold;
 use super::state::KdsServerState;

@@ -8,10 +8,10 @@ use torii_proto::kuma::mesh::v1alpha1::{
     AdminOutputFormat, ClustersRequest, ClustersResponse, StatsRequest, StatsResponse,
     XdsConfigRequest, XdsConfigResponse, clusters_response, stats_response, xds_config_response,
 };
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest, ConfigForm, Query, QueryResult};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest, ConfigForm, Query, QueryResult};
 
 use super::query_stream::QueryProtocol;
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_kds::scope::{Changes, Variant};
 use torii_kds::sender::{FullSnapshot, PeerChanges};
-use torii_proto::torii::status::v1::{PlannedChange, ResourceName};
 use torii_resource::KindName;
+use torii_status_proto::status::v1::{PlannedChange, ResourceName};
 use torii_store::{Batch, View};
 
 use super::encode::{checkpoint, encode_batch, scope};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
-use torii_proto::torii::status::v1::{AdminPage, Query, QueryResult};
+use torii_status_proto::status::v1::{AdminPage, Query, QueryResult};
 
 use super::authn::AuthenticatedZone;
 use super::registry::StreamRegistration;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use torii_kds::kuma::ZoneInstanceId;
-use torii_proto::torii::status::v1::AdminPage;
+use torii_status_proto::status::v1::AdminPage;
 
 use crate::status::aggregate::is_same_instance;
 

@@ -8,7 +8,7 @@ use prost::Message as _;
 
 use torii_api_types::gateway_api::shared_status;
 use torii_api_types::status::{ProblemCode, ReportedProxy, is_in_sync, wire_name};
-use torii_proto::torii::status::v1::{Problem, ProxyReport, Severity, ZoneReport};
+use torii_status_proto::status::v1::{Problem, ProxyReport, Severity, ZoneReport};
 
 /// Maximum size of a zone's proxies, and of its Gateway API statuses, over all reports, in MiB.
 const MAX_TOTAL_MIB: usize = 32;
@@ -176,7 +176,7 @@ fn check_proxy(proxy: &mut ProxyReport, latest: Option<u64>, now_unix_ms: u64) -
 
 #[cfg(test)]
 mod tests {
-    use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
+    use torii_status_proto::status::v1::{GatewayApiObject, GatewayApiReport};
 
     use super::*;
 

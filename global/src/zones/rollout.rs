@@ -8,10 +8,10 @@ use torii_api_types::rollout::RolloutStatus;
 use torii_api_types::status::original_key;
 use torii_kds::scope::{SyncOrigin, Variant};
 use torii_kds::sender::{FullSnapshot, PeerChanges};
-use torii_proto::torii::status::v1::PlannedChange;
 use torii_resource::admission::MAX_SPEC_BYTES;
 use torii_resource::{Resource, ResourceKey, gateway_api};
 use torii_rollout::{Content, Document, Record as _, Rollout, RunningRollout, Staging};
+use torii_status_proto::status::v1::PlannedChange;
 use torii_store::{Batch, View};
 
 use super::encode::scope;

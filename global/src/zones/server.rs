@@ -24,13 +24,13 @@ use torii_proto::kuma::mesh::v1alpha1::{
     ClustersRequest, ClustersResponse, StatsRequest, StatsResponse, XdsConfigRequest,
     XdsConfigResponse, ZoneHealthCheckRequest, ZoneHealthCheckResponse,
 };
-use torii_proto::torii::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
-use torii_proto::torii::status::v1::{
+use torii_runtime::{RejectionLog, clock};
+use torii_status_proto::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
+use torii_status_proto::status::v1::{
     AttestRequest, AttestResponse, Query, QueryResult, RenewTokenRequest, RenewTokenResponse,
     ReportAck, ZoneReport,
 };
-use torii_proto::torii::traffic::v1::zone_traffic_server::ZoneTrafficServer;
-use torii_runtime::{RejectionLog, clock};
+use torii_status_proto::traffic::v1::zone_traffic_server::ZoneTrafficServer;
 
 use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
 use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsProtocol};

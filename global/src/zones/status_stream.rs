@@ -7,8 +7,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
-use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
 use torii_runtime::clock;
+use torii_status_proto::status::v1::{ReportAck, ZoneReport};
 use torii_store::{Store, View};
 
 use super::authn::AuthenticatedZone;

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_kds::driver;
-use torii_proto::torii::traffic::v1::zone_traffic_server::ZoneTraffic;
-use torii_proto::torii::traffic::v1::{TrafficAck, ZoneTrafficReport};
+use torii_status_proto::traffic::v1::zone_traffic_server::ZoneTraffic;
+use torii_status_proto::traffic::v1::{TrafficAck, ZoneTrafficReport};
 
 use super::registry::Direction;
 use super::session::run_until_closed;

@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::torii::traffic::v1::ProxyTrafficReport;
-use torii_proto::torii::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
+use torii_status_proto::traffic::v1::ProxyTrafficReport;
+use torii_status_proto::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
 
 use crate::EnvoyAdmin;
 use crate::access_log::{READ_BUFFER_BYTES, create_fifo};

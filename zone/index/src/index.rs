@@ -45,10 +45,10 @@ use bytes::Bytes;
 
 use torii_gateway_api::GatewayResolver;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
-use torii_proto::torii::status::v1::ServedGateway;
 use torii_resource::namespace::{ForbiddenResource, check_stored};
 use torii_resource::policy::AnyPolicy;
 use torii_resource::{JsonKind as _, Kind, Resource, ResourceKey, kinds};
+use torii_status_proto::status::v1::ServedGateway;
 
 use crate::host_addresses::HostAddresses;
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};

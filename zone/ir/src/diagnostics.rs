@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use torii_core::ResourceKey;
-use torii_proto::torii::status::v1::Severity;
+use torii_status_proto::status::v1::Severity;
 
 /// What a diagnostic is about. The zone reports each category under its own problem code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,9 +17,9 @@ mod slots;
 mod virtual_host;
 
 use torii_ir::{Category, DiagnosticLocation, Diagnostics, Patch, PatchTarget, Patches};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::JsonKind as _;
 use torii_resource::kinds::MeshProxyPatch;
+use torii_status_proto::status::v1::Severity;
 
 use torii_render::{TypeUrl, XdsSnapshot};
 

@@ -13,9 +13,9 @@ use torii_api::Problem;
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_index::ProxyId;
 use torii_pipeline::{ConfigDocument, RedactionMode};
-use torii_proto::torii::status::v1::ConfigForm;
 use torii_render::{TypeUrl, without_unused_scopes};
 use torii_runtime::blocking_pool;
+use torii_status_proto::status::v1::ConfigForm;
 
 use crate::api::proxy_query::ProxyQueryHandler;
 

@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use torii_api::Problem;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
 use torii_resource::redact::mask_envoy_message;
 use torii_runtime::blocking_pool;
 use torii_runtime::rejection_log::untrusted_message;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest};
 
 use crate::api::proxy_query::ProxyQueryHandler;
 

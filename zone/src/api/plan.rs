@@ -17,9 +17,9 @@ use torii_api::resources::system_change;
 use torii_api::{PlanSource, Problem, ProposedChange};
 use torii_api_types::plan::{PlanEffects, PlanParameters};
 use torii_kds::scope::SyncOrigin;
-use torii_proto::torii::status::v1::{PlanQuery, PlannedChange};
 use torii_resource::Revision;
 use torii_runtime::{blocking_pool, clock};
+use torii_status_proto::status::v1::{PlanQuery, PlannedChange};
 use torii_store::{Batch, Change, Proposal, Store, View};
 
 use crate::engine::snapshot_cache::SnapshotCache;

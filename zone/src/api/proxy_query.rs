@@ -9,9 +9,9 @@ use axum::response::{IntoResponse as _, Response};
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest, ConfigForm};
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest, ConfigForm};
 
 use crate::api::access::ZoneAccess;
 use crate::api::plan::ZonePlanner;

@@ -4,8 +4,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use torii_api::Problem;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::RoutesQuery;
 use torii_runtime::blocking_pool;
+use torii_status_proto::status::v1::RoutesQuery;
 use torii_translate::Translator;
 
 use crate::api::proxy_query::ProxyQueryHandler;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use torii_api_types::status::{HostnameState, wire_name};
 use torii_index::ProxyId;
 use torii_ir::{self as ir, Fallback, HealthAnswer};
-use torii_proto::torii::status::v1::{AppliedDrain, GatewayHealth, HostnameHealth, HostnameReport};
 use torii_resource::hostname::specificity;
+use torii_status_proto::status::v1::{AppliedDrain, GatewayHealth, HostnameHealth, HostnameReport};
 
 use super::Engine;
 use crate::health::endpoint_health::traffic_failure;

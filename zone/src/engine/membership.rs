@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::status::ProblemCode;
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, Resource, ResourceKey, Violations, membership};
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::View;
 
 use crate::problem::problem;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use torii_api_types::status::wire_name;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{PolicyEffect, PolicyEffects};
 use torii_resource::Revision;
+use torii_status_proto::status::v1::{PolicyEffect, PolicyEffects};
 
 use super::Engine;
 

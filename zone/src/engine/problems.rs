@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_api_types::status::ProblemCode;
 use torii_index::{PortConflict, ProxyId, ShadowedGateway, UnmatchedReference};
 use torii_ir::{Category, Diagnostic};
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::kinds::{Mesh, MeshGateway};
 use torii_resource::{Kind as _, ResourceKey};
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use crate::health::endpoint_health::DegradedService;
 use crate::problem::problem;

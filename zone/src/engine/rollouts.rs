@@ -10,8 +10,8 @@ use torii_api_types::rollout::RolloutZoneStatus;
 use torii_api_types::status::ProblemCode;
 use torii_index::{AffectedProxies, Index, ProxyId};
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::tags::SERVICE;
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::Batch;
 
 use super::render::GroupRenderers;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{HostnameReport, PolicyEffects, Problem, ServedGateway};
 use torii_resource::Revision;
+use torii_status_proto::status::v1::{HostnameReport, PolicyEffects, Problem, ServedGateway};
 use torii_store::{Batch, View};
 
 use super::Engine;

@@ -8,7 +8,7 @@ use torii_api_types::gateway_api::{
     ApiObjectId, GatewayInZone, StatusMap, changed_entries, object_problems,
 };
 use torii_api_types::status::{ProblemCode, ReportedProblem};
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use crate::problem::problem;
 

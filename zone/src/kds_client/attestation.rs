@@ -7,9 +7,9 @@ use std::sync::Arc;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use torii_proto::torii::status::v1::AttestRequest;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_runtime::rejection_log::untrusted_message;
+use torii_status_proto::status::v1::AttestRequest;
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
 
 use super::{KdsClient, connect};
 use crate::proxies::attestation::{MAX_TOKENS_PER_MESH, TokensByMesh};

@@ -12,8 +12,8 @@ use torii_index::ProxyId;
 use torii_kds::WireKey;
 use torii_kds::insights::InsightKind;
 use torii_kds::scope::{Changes, SyncEntry, SyncScope};
-use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::KindName;
+use torii_status_proto::status::v1::ProxyReport;
 use torii_store::View;
 
 use super::KdsClient;

@@ -16,8 +16,8 @@ use torii_proto::kuma::mesh::v1alpha1::{
     AdminOutputFormat, ClustersRequest, ClustersResponse, StatsRequest, StatsResponse,
     XdsConfigRequest, XdsConfigResponse, clusters_response, stats_response, xds_config_response,
 };
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{
     AdminPage, AdminQuery, AdminRequest, ConfigForm, ConfigQuery, Query,
 };
 

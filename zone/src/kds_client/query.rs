@@ -8,7 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource as _;
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
-use torii_proto::torii::status::v1::{Query, QueryResult};
+use torii_status_proto::status::v1::{Query, QueryResult};
 
 use crate::api::proxy_query::ProxyQueryHandler;
 

@@ -9,7 +9,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
 
 use super::query::{MAX_CONCURRENT_QUERIES, handle_query};
 use super::{KdsClient, connect, kuma_admin};

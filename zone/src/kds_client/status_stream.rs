@@ -14,8 +14,8 @@ use tonic::transport::Channel;
 use torii_api_types::gateway_api::{ReportForm, next_report};
 use torii_api_types::status::at_revision;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_proto::torii::status::v1::{Problem, ZoneReport};
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
+use torii_status_proto::status::v1::{Problem, ZoneReport};
 
 use super::liveness::Liveness;
 use super::{KdsClient, KdsClientStatus, connect};

@@ -11,12 +11,12 @@ use tonic::Status;
 use torii_api::resources::system_change::create_secret;
 use torii_auth::token::TokenCipher;
 use torii_auth::token::renewal::{RenewalStep, next_step};
-use torii_proto::torii::status::v1::RenewTokenRequest;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::GlobalSecret;
 use torii_runtime::clock;
 use torii_runtime::rejection_log::untrusted_message;
+use torii_status_proto::status::v1::RenewTokenRequest;
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
 use torii_store::{Change, KeyPrecondition, Proposal, View};
 
 use base64::Engine as _;

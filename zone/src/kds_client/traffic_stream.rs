@@ -7,7 +7,7 @@ use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 
-use torii_proto::torii::traffic::v1::zone_traffic_client::ZoneTrafficClient;
+use torii_status_proto::traffic::v1::zone_traffic_client::ZoneTrafficClient;
 
 use super::{KdsClient, connect};
 

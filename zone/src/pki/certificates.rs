@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 
 use torii_auth::mesh_ca::{ProxyCertificateRequest, WorkloadCertificate};
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::ProxyActivity;
+use torii_status_proto::status::v1::ProxyActivity;
 use torii_store::View;
 
 use cache::CertificateTable;

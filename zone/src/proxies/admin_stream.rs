@@ -16,9 +16,9 @@ use tonic::{Request, Status, Streaming};
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
 use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::torii::status::v1::admin_response::Content;
-use torii_proto::torii::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};
-use torii_proto::torii::status::v1::{AdminRequest, AdminResponse};
+use torii_status_proto::status::v1::admin_response::Content;
+use torii_status_proto::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};
+use torii_status_proto::status::v1::{AdminRequest, AdminResponse};
 
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};

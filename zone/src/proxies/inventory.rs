@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use torii_ads::ProxyStatusTable;
 use torii_api_types::status::{ProxyState, at_revision};
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::kinds::Dataplane;
 use torii_resource::meta::label;
 use torii_runtime::clock;
+use torii_status_proto::status::v1::ProxyReport;
 use torii_store::Store;
 
 use crate::engine::EngineStatus;

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use crate::problem::problem;
 

@@ -10,12 +10,12 @@ use torii_auth::Validity;
 use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
-use torii_proto::torii::status::v1::{
-    ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet,
-};
 use torii_resource::Revision;
 use torii_resource::gateway_api::{GATEWAY_TAG, claimed_gateway};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_status_proto::status::v1::{
+    ProxyActivity, ProxyReport, ProxyType, Rejection, ServedGateway, TagSet,
+};
 
 /// The known state of an expected proxy.
 #[derive(Debug, Default)]

@@ -5,9 +5,9 @@ use tonic::{Request, Response, Status};
 use torii_api::tokens::token_records;
 use torii_auth::token::renewal::{self, RenewError};
 use torii_auth::{IssueError, bearer_or_raw};
-use torii_proto::torii::status::v1::proxy_tokens_server::{ProxyTokens, ProxyTokensServer};
-use torii_proto::torii::status::v1::{RenewProxyTokenRequest, RenewTokenResponse};
 use torii_runtime::clock;
+use torii_status_proto::status::v1::proxy_tokens_server::{ProxyTokens, ProxyTokensServer};
+use torii_status_proto::status::v1::{RenewProxyTokenRequest, RenewTokenResponse};
 
 use super::admin_stream::decode_node;
 use super::admission::{ProxyAdmission, verified_token};

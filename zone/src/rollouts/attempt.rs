@@ -7,10 +7,10 @@ use torii_api_types::rollout::{GateScope, RolloutZoneState as State, RolloutZone
 use torii_api_types::status::original_key;
 use torii_api_types::traffic::add_counts;
 use torii_index::ProxyId;
-use torii_proto::torii::traffic::v1::Counts;
 use torii_resource::ResourceKey;
 use torii_rollout::RunningRollout;
 use torii_rollout::gate::{GateInput, HealthGate, ProxyCounts, StageGoal};
+use torii_status_proto::traffic::v1::Counts;
 
 use crate::api::plan::{AffectedGateway, CandidateEffect};
 use crate::traffic::CountsByProxy;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use torii_api_types::traffic::{add_counts, route_key};
 use torii_index::ProxyId;
-use torii_proto::torii::traffic::v1::{Counts, ProxySeries};
 use torii_resource::ResourceKey;
+use torii_status_proto::traffic::v1::{Counts, ProxySeries};
 
 /// The counts of each proxy that has reported, by port and route resource. The names of Envoy's routes would
 /// not do, because they shift when a rule is inserted.

@@ -9,9 +9,9 @@ use torii_api_types::status::{ProblemCode, original_key};
 use torii_api_types::traffic::{OutcomeCounts, route_key};
 use torii_index::ProxyId;
 use torii_ir as ir;
-use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_proto::torii::traffic::v1::{FailureCause, ProxySeries};
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::{Problem, Severity};
+use torii_status_proto::traffic::v1::{FailureCause, ProxySeries};
 
 use super::window::{FailureWindow, RETENTION_SECONDS, RequestResults};
 use crate::problem::problem;

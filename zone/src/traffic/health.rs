@@ -8,9 +8,9 @@ use tokio::time::MissedTickBehavior;
 
 use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_proto::torii::traffic::v1::ProxySeries;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::{Problem, Severity};
+use torii_status_proto::traffic::v1::ProxySeries;
 use torii_store::ResourceChange;
 
 use super::failures::FailureDetector;

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 
 use torii_api_types::traffic::{DURATION_BOUNDS_US, OUTCOMES, RouteName, outcome_label};
-use torii_proto::torii::traffic::v1::{Counts, Outcome};
+use torii_status_proto::traffic::v1::{Counts, Outcome};
 use torii_telemetry::metrics::{Description, Type, format_labels};
 
 use super::TrafficCounters;
@@ -146,7 +146,7 @@ fn seconds(microseconds: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use torii_api_types::traffic::count_request;
-    use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
+    use torii_status_proto::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
     use super::*;
     use crate::traffic::table::CountedGateway;

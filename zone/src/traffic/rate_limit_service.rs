@@ -16,10 +16,10 @@ use torii_proto::envoy::service::ratelimit::v3::rate_limit_response::rate_limit:
 use torii_proto::envoy::service::ratelimit::v3::rate_limit_response::{
     Code, DescriptorStatus, RateLimit,
 };
-use torii_proto::torii::traffic::v1::proxy_rate_limits_server::{
+use torii_status_proto::traffic::v1::proxy_rate_limits_server::{
     ProxyRateLimits, ProxyRateLimitsServer,
 };
-use torii_proto::torii::traffic::v1::{LimitedRequest, RateLimitAnswers, RateLimitBatch};
+use torii_status_proto::traffic::v1::{LimitedRequest, RateLimitAnswers, RateLimitBatch};
 
 use super::TrafficCounters;
 use super::rate_limits::LimitStatus;

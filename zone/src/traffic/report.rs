@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use torii_api_types::traffic::{OTHER_SERIES, STEP};
 use torii_ir as ir;
 use torii_ir::name::service_of_cluster;
-use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
+use torii_status_proto::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
 /// More requests than one proxy serves in a week, for which an agent may hold back its counts.
 const MAX_REQUESTS: u64 = 1 << 40;

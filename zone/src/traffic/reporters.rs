@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use crate::problem::problem;
 

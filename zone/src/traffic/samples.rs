@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::Rng;
 use torii_api_types::traffic::OTHER_SERIES;
 use torii_index::ProxyId;
-use torii_proto::torii::traffic::v1::{ProxySeries, RequestSample};
+use torii_status_proto::traffic::v1::{ProxySeries, RequestSample};
 
 use super::table::CountedGateway;
 
@@ -206,7 +206,7 @@ fn is_valid(RequestSample { method, host, path }: &RequestSample) -> bool {
 mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
-    use torii_proto::torii::traffic::v1::Counts;
+    use torii_status_proto::traffic::v1::Counts;
 
     use super::*;
 

@@ -5,9 +5,9 @@ use tonic::{Request, Status, Streaming};
 
 use torii_index::{Index, ProxyId};
 use torii_ir::TrafficFormat;
-use torii_proto::torii::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
-use torii_proto::torii::traffic::v1::{ProxyTrafficReport, TrafficAck};
 use torii_runtime::blocking_pool;
+use torii_status_proto::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
+use torii_status_proto::traffic::v1::{ProxyTrafficReport, TrafficAck};
 use torii_translate::Translator;
 
 use super::TrafficCounters;

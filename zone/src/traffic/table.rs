@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use torii_api_types::traffic::{HISTORY_STEPS, OTHER_SERIES, WINDOW_STEPS, add_counts};
 use torii_index::{Index, ProxyId};
 use torii_ir::name::service_of_cluster;
-use torii_proto::torii::traffic::v1::{
+use torii_status_proto::traffic::v1::{
     Counts, GatewayTraffic, ProxySeries, ProxyTrafficReport, Series, ZoneTrafficReport,
 };
 

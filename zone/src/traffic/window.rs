@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use torii_proto::torii::traffic::v1::FailureCause;
+use torii_status_proto::traffic::v1::FailureCause;
 
 /// Fewer failures are never a problem.
 const MIN_FAILURES: u64 = 8;

@@ -20,8 +20,8 @@ use torii_gateway_api::edge::{
 };
 use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::covers;
+use torii_status_proto::status::v1::Severity;
 
 use combine::{Cause, Combination, Fault};
 

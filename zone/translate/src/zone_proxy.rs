@@ -7,9 +7,9 @@ use std::net::IpAddr;
 
 use torii_index::{IngressTunnels, IngressView, ZoneProxy};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::Kind;
 use torii_resource::kinds::ZoneIngress;
+use torii_status_proto::status::v1::Severity;
 
 use crate::inbound::listener_name;
 use crate::policy::circuit_breaker;

@@ -29,8 +29,8 @@ use torii_kds::kuma::{self, NodeInfo, ZoneInstanceId};
 use torii_kds::receiver::{ReceivedItem, ReceiverRequest};
 use torii_kds::{CHUNK_NONCE_SUFFIX, Checkpoint, PROGRESS};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
 use torii_resource::KindName;
+use torii_status_proto::status::v1::{ReportAck, ZoneReport};
 
 use crate::Fallible;
 

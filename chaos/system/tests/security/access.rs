@@ -28,7 +28,6 @@ use torii_api_types::status::Status;
 use torii_auth::Action;
 use torii_auth::tls::TlsIdentity;
 use torii_local::LocalDeployment;
-use torii_proto::descriptor;
 
 pub(crate) use callers::context_token;
 use callers::{Caller, Callers, PROXY, ZONE};
@@ -76,7 +75,7 @@ fn table_lists_every_route_and_service() {
             "{route:?} is missing from chaos/system/tests/security/access/endpoints.rs, or is listed with another permission"
         );
     }
-    for service in descriptor::kuma().services() {
+    for service in requests::torii_services() {
         let name = service.full_name();
         assert!(
             SERVICES.iter().any(|(listed, _)| *listed == name),

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
 use torii_resource::Interner;
 use torii_resource::gateway_api::NamespacedName;
+use torii_status_proto::status::v1::{GatewayApiObject, GatewayApiReport};
 
 use super::{ApiObjectId, StatusMap, changed_entries};
 

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use torii_proto::torii::status::v1 as wire;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1 as wire;
 
 use crate::known_or_default;
 

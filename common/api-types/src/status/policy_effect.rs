@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use torii_proto::torii::status::v1 as wire;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1 as wire;
 
 /// What a policy changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -5,10 +5,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use torii_proto::torii::status::v1 as wire;
 use torii_resource::gateway_api::{self, ParentRef, original_name};
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey};
+use torii_status_proto::status::v1 as wire;
 
 use super::ProblemCode;
 use crate::is_default;

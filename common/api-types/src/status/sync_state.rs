@@ -1,7 +1,7 @@
 //! Defines when a proxy is in sync with its zone. Zone reports, propagation status, metrics and
 //! `--wait` all use this definition.
 
-use torii_proto::torii::status::v1::ProxyReport;
+use torii_status_proto::status::v1::ProxyReport;
 
 use super::{ProxyState, ReportedProxy, ReportedZone, ZoneKind};
 
@@ -66,7 +66,7 @@ impl ReportedZone {
 
 #[cfg(test)]
 mod tests {
-    use torii_proto::torii::status::v1::Rejection;
+    use torii_status_proto::status::v1::Rejection;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Adds up [`Counts`] and derives percentiles from them.
 
-use torii_proto::torii::traffic::v1::{Counts, Outcome};
+use torii_status_proto::traffic::v1::{Counts, Outcome};
 
 use super::{LatencyPercentiles, OutcomeCounts};
 

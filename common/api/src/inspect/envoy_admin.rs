@@ -4,10 +4,10 @@ use axum::Extension;
 use axum::response::Response;
 use torii_api_types::parameters::{EnvoyAdminParameters, ZoneParameter};
 use torii_auth::Action;
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{AdminPage, AdminQuery, AdminRequest};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{AdminPage, AdminQuery, AdminRequest};
 use utoipa_axum::routes;
 
 use super::proxy_query::{ProxyQueries, run_query};

@@ -17,11 +17,11 @@ use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_audit::{EventKind, note};
 use torii_auth::{AccessVerb, Action, PermissionDenied, Permissions, Target};
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
-use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::{Access, Kind as _};
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest};
+use torii_status_proto::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
 use utoipa_axum::routes;
 
 use crate::authn::request::AuthenticatedRequest;

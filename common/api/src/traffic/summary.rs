@@ -9,7 +9,7 @@ use torii_api_types::traffic::{
     TrafficPoint, TrafficQuery, TrafficReport, TrafficRow, TrafficZone, WINDOW_STEPS, add_counts,
     route_key,
 };
-use torii_proto::torii::traffic::v1::{Counts, GatewayTraffic, ReceivedTraffic};
+use torii_status_proto::traffic::v1::{Counts, GatewayTraffic, ReceivedTraffic};
 
 use super::TrafficByZone;
 use crate::authn::authz::reports::ReportFilter;
@@ -202,7 +202,7 @@ fn to_row((key, sum): &(RowKey<'_>, RowSum<'_>)) -> TrafficRow {
 mod tests {
     use std::sync::Arc;
 
-    use torii_proto::torii::traffic::v1::{Series, ZoneTrafficReport};
+    use torii_status_proto::traffic::v1::{Series, ZoneTrafficReport};
 
     use super::*;
 

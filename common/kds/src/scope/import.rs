@@ -6,10 +6,10 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use torii_proto::kuma::mesh::v1alpha1::KumaResource;
-use torii_proto::torii::status::v1::PlannedChange;
 use torii_resource::format::any::from_kuma_resource;
 use torii_resource::meta::label;
 use torii_resource::{KindName, Resource, ResourceKey, Stamp, registry};
+use torii_status_proto::status::v1::PlannedChange;
 
 use crate::key::WireKey;
 use crate::scope::{GLOBAL, ZONE, is_mesh_scoped, zone_tag};

@@ -99,6 +99,17 @@ fn store_and_renderer_do_not_depend_on_resource_kinds() {
 }
 
 #[test]
+fn store_and_resource_kinds_do_not_depend_on_status_messages() {
+    for name in ["torii-store", "torii-resource", "torii-auth"] {
+        let all = workspace_dependencies(name);
+        assert!(
+            !all.contains("torii-status-proto"),
+            "{name} depends on torii-status-proto, directly or through one of {all:?}, so every edit of status.proto rebuilds it"
+        );
+    }
+}
+
+#[test]
 fn indirect_dependencies_are_found() {
     // The index gets torii-core only through torii-resource and the IR.
     assert!(workspace_dependencies("torii-index").contains("torii-core"));

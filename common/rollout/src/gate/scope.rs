@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use torii_api_types::rollout::Signal;
 use torii_api_types::traffic::{DURATION_BOUNDS_US, LatencyPercentiles, OutcomeCounts, add_counts};
-use torii_proto::torii::traffic::v1::Counts;
+use torii_status_proto::traffic::v1::Counts;
 
 use super::ProxyCounts;
 

@@ -1,6 +1,6 @@
 use torii_api_types::traffic::count_request;
-use torii_proto::torii::traffic::v1::Outcome;
 use torii_resource::ResourceKey;
+use torii_status_proto::traffic::v1::Outcome;
 
 use super::*;
 

@@ -8,10 +8,10 @@ use torii_api_types::status::ServedReason::{
     RejectedByEnvoy, RequestsFailing, TargetNotFound, ZoneUnavailable,
 };
 use torii_api_types::status::ServedState::{NotServed, Unknown};
-use torii_proto::torii::status::v1 as wire;
 use torii_resource::gateway_api::copy_name;
 use torii_resource::gateway_api::status::{ACCEPTED, PROGRAMMED, SERVED, find};
 use torii_resource::meta::label;
+use torii_status_proto::status::v1 as wire;
 
 use super::*;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use torii_api_types::gateway_api::{ReportForm, StatusMap, next_report};
 use torii_api_types::status::ZoneKind;
-use torii_proto::torii::status::v1::GatewayApiReport;
+use torii_status_proto::status::v1::GatewayApiReport;
 
 use super::{StatusAggregate, precedence};
 use crate::gateway_api::{ZoneLink, ZoneObjects};

@@ -1,5 +1,5 @@
 use torii_api_types::status::{ProxyState, Severity, ZoneKind};
-use torii_proto::torii::status::v1::{NodeStatus, ProxyReport, ZoneReport, ZoneState};
+use torii_status_proto::status::v1::{NodeStatus, ProxyReport, ZoneReport, ZoneState};
 
 use torii_kds::kuma::ZoneInstanceId;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
+use torii_status_proto::status::v1::{ProxyReport, ZoneReport};
 
 /// The first node of a map of strings, which has room for 11 entries.
 const MAP_NODE_BYTES: usize = 11 * size_of::<(String, String)>();

@@ -21,12 +21,12 @@ use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
-use torii_proto::torii::status::v1::AttestRequest;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_resource::kinds::{Dataplane, Mesh, Secret, Timeout, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
 use torii_runtime::clock;
+use torii_status_proto::status::v1::AttestRequest;
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
 
 use crate::zones::{accept_kuma, secret_placements};
 use fixture::{Downstream, Fixture, KEY, StatusStream, Upstream, zone_request};

@@ -20,8 +20,8 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use torii_proto::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
 use torii_proto::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
-use torii_proto::torii::traffic::v1::proxy_rate_limits_client::ProxyRateLimitsClient;
-use torii_proto::torii::traffic::v1::{LimitedRequest, RateLimitBatch, RequestLimit};
+use torii_status_proto::traffic::v1::proxy_rate_limits_client::ProxyRateLimitsClient;
+use torii_status_proto::traffic::v1::{LimitedRequest, RateLimitBatch, RequestLimit};
 
 use crate::xds_proxy::ZoneChannel;
 

@@ -4,7 +4,7 @@
 //! status, duration, details, port, cluster and route. A current zone adds the gRPC status and, unless
 //! samples are off, the method, host and path. Envoy writes `-` for a missing value.
 
-use torii_proto::torii::traffic::v1::{FailureCause, Outcome, RequestSample};
+use torii_status_proto::traffic::v1::{FailureCause, Outcome, RequestSample};
 
 /// Starts of the response code details with which Envoy reports that a backend failed. The status
 /// can be 200, for gRPC and if the response had begun.

@@ -7,7 +7,7 @@ use std::time::Instant;
 use tokio::sync::Notify;
 
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
-use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
+use torii_status_proto::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
 use super::entry::{TrafficEntry, split_sample, split_series};
 

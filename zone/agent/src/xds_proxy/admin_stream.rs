@@ -13,9 +13,9 @@ use tonic::Status;
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::torii::status::v1::admin_response::Content;
-use torii_proto::torii::status::v1::proxy_admin_client::ProxyAdminClient;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest, AdminResponse};
+use torii_status_proto::status::v1::admin_response::Content;
+use torii_status_proto::status::v1::proxy_admin_client::ProxyAdminClient;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest, AdminResponse};
 
 use super::{StreamForwarder, ZoneChannel};
 use crate::EnvoyAdmin;

@@ -8,10 +8,10 @@ use prost::Message as _;
 use torii_auth::token::renewal::{RenewalStep, next_step};
 use torii_client::context::RedactedString;
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::torii::status::v1::RenewProxyTokenRequest;
-use torii_proto::torii::status::v1::proxy_tokens_client::ProxyTokensClient;
 use torii_runtime::clock;
 use torii_runtime::rejection_log::untrusted_message;
+use torii_status_proto::status::v1::RenewProxyTokenRequest;
+use torii_status_proto::status::v1::proxy_tokens_client::ProxyTokensClient;
 
 use super::{StreamForwarder, ZoneChannel, lock};
 use crate::state_dir::StateFile;

@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use torii_gateway_api::ResolvedGateway;
 use torii_gateway_api::edge::MeshEdgePolicies;
-use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
 use torii_resource::gateway_api::{NamespacedName, claimed_gateway};
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::meta::label;
@@ -18,6 +17,7 @@ use torii_resource::tags::Tags;
 use torii_resource::targetref::{
     Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity, RoutePolicies,
 };
+use torii_status_proto::status::v1::{ServedGateway, ServedListener};
 
 use crate::index::context::CrossMeshContext;
 use crate::index::tables::{ReferencedNames, Tables};

@@ -8,9 +8,9 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
 use torii_index::{Index, ProxyId};
 use torii_pipeline::{Renderer, render_gateway};
-use torii_proto::torii::status::v1::Severity;
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};
 use torii_resource::{Resource, ResourceKey};
+use torii_status_proto::status::v1::Severity;
 use torii_translate::last_known_good::is_needed;
 
 use crate::support::{changes, parse_resources};

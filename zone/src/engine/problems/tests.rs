@@ -1,7 +1,7 @@
 use torii_index::ShadowedGateway;
 use torii_ir::{Category, Diagnostic};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::ResourceKey;
+use torii_status_proto::status::v1::Severity;
 
 use super::{ConfigErrors, ProblemSources};
 use crate::testing::id;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
 use torii_ir::{self as ir, Source};
-use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use super::service::{DegradedService, traffic_problem};
 use crate::problem::problem;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use torii_api_types::status::ProblemCode;
 use torii_index::{Index, Instance, ProxyId};
 use torii_ir::Endpoint;
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::edge::GlobalTrafficPolicy;
 use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_translate::upstream::name::split_zone_proxy_cluster;
 
 use super::endpoint::UnhealthyReason;

@@ -8,9 +8,9 @@ use torii_proto::envoy::config::core::v3::{Address, SocketAddress};
 use torii_proto::envoy::config::endpoint::v3::{
     ClusterStats, UpstreamEndpointStats, UpstreamLocalityStats,
 };
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::Resource;
 use torii_resource::format::universal;
+use torii_status_proto::status::v1::{Problem, Severity};
 
 use super::{EndpointHealthTracker, add_outbound_health, degraded_services};
 use crate::testing::id;

@@ -1,4 +1,4 @@
-use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
+use torii_status_proto::status::v1::{ProxyReport, ZoneReport};
 
 use super::{MetadataMap, ReportBuilder, ReportForm, header, report_form};
 use crate::proxies::inventory::InventoryDelta;

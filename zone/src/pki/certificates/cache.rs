@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::ProxyActivity;
+use torii_status_proto::status::v1::ProxyActivity;
 
 use super::IssuedIdentity;
 use super::mesh_cas::Signer;

@@ -1,6 +1,6 @@
 use torii_api_types::status::ProxyState;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::ProxyReport;
+use torii_status_proto::status::v1::ProxyReport;
 
 use super::{InventoryState, MAX_TOMBSTONES};
 use crate::testing::id;

@@ -1,9 +1,9 @@
 use torii_ads::{DisconnectReason, ProxyStatus, Rejection};
 use torii_api_types::status::{ProxyState, at_revision};
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::ProxyReport;
 use torii_render::TypeUrl;
 use torii_resource::Revision;
+use torii_status_proto::status::v1::ProxyReport;
 
 use super::{ExpectedProxy, build};
 

@@ -12,8 +12,8 @@ use torii_ir::{
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::kinds::MeshTimeout;
+use torii_status_proto::status::v1::Severity;
 
 use crate::edge::{self, client::PortClients};
 use crate::gateway::Translator;

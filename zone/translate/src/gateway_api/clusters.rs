@@ -11,8 +11,8 @@ use torii_gateway_api::{
 };
 use torii_index::Protocol;
 use torii_ir::{self as ir, Category, DiagnosticLocation, Diagnostics};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
+use torii_status_proto::status::v1::Severity;
 
 use super::{
     ApiInput, backends, certificate_name, failover, port, report_tls_options, service, stream,

@@ -13,10 +13,10 @@ use torii_ir::{
     self as ir, Category, DiagnosticLocation, Diagnostics, SanMatch, SecretContent, SecretName,
     Upstream,
 };
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::edge::ZoneList;
 use torii_resource::gateway_api::zone_identity;
 use torii_resource::tags::{Tags, ZONE};
+use torii_status_proto::status::v1::Severity;
 
 use super::{ApiInput, Secrets};
 use crate::edge::health::connection_probe;

@@ -8,8 +8,8 @@ use torii_ir::name::ANY_HOST;
 use torii_ir::{
     self as ir, Diagnostic, DiagnosticLocation, Diagnostics, DownstreamTls, SecretName, Traffic,
 };
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::specificity;
+use torii_status_proto::status::v1::Severity;
 
 use super::port::{is_http, is_udp, port_name};
 use super::{ApiInput, Secrets, certificate, report_tls_options, stream, trust_bundle};

@@ -9,10 +9,10 @@ use torii_ir::{
     self as ir, Category, DiagnosticLocation, Diagnostics, NoEndpointsReason, PermissionAction,
     Source, Target,
 };
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::TargetRefPolicy;
 use torii_resource::{Kind as _, ResourceKey, kinds};
+use torii_status_proto::status::v1::Severity;
 
 use crate::policy::permission::{AccessDecision, Authorizer, is_external_at_egress};
 use crate::upstream::backend::{UpstreamKind, destination_info};

@@ -10,8 +10,8 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::{ResourceKey, hostname};
+use torii_status_proto::status::v1::Severity;
 
 use crate::kuma::listener::{ListenerGroup, ListenerPort};
 use crate::mesh_routes::listener_rules::gateway_items;

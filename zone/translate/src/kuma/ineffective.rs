@@ -4,7 +4,6 @@
 use torii_index::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_ir::{Category, DiagnosticLocation, Diagnostics};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
 use torii_resource::ignored_fields::MESH_METRICS;
 use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};
@@ -12,6 +11,7 @@ use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE, Tags, match_rank};
 use torii_resource::targetref::TargetKind;
 use torii_resource::{ResourceKey, defaults, hostname};
+use torii_status_proto::status::v1::Severity;
 
 use crate::kuma::policies;
 use crate::policy::{access_log, tracing};

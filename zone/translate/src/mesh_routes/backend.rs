@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use torii_index::{ListenerView, UpstreamView};
 use torii_ir::{Category, DiagnosticLocation, Diagnostics, ResourceRef, Source, Target};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{BackendRef, TargetRefPolicy};
+use torii_status_proto::status::v1::Severity;
 
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
 use crate::routing;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use torii_index::GatewayGroupView;
 use torii_ir::{Category, DiagnosticLocation, Diagnostics};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname;
 use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
+use torii_status_proto::status::v1::Severity;
 
 use crate::mesh_routes::http_rule;
 use crate::mesh_routes::listener_rules::{gateway_items, hostnames, overlaps};

@@ -11,8 +11,8 @@ use imbl::OrdMap;
 
 use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Category, DiagnosticLocation, Diagnostics, SecretName};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::{SERVICE, Tags};
+use torii_status_proto::status::v1::Severity;
 
 use super::diff::difference;
 use crate::diagnostics::CachedDiagnostics;

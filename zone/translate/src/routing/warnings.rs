@@ -7,8 +7,8 @@ use torii_ir::{
     self as ir, Action, DiagnosticLocation, Diagnostics, PathMatch, PathRewrite, RedirectPort,
     TieBreak,
 };
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::http_match;
+use torii_status_proto::status::v1::Severity;
 
 use super::RouteSource;
 

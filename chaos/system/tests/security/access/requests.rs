@@ -3,6 +3,7 @@
 
 use http::Method;
 use prost::Message as _;
+use prost_reflect::{DescriptorPool, ServiceDescriptor};
 use torii_auth::Action;
 use torii_proto::descriptor;
 use torii_proto::envoy::config::core::v3::Node;
@@ -12,9 +13,9 @@ use torii_proto::envoy::service::health::v3::{
     HealthCheckRequest, HealthCheckRequestOrEndpointHealthResponse,
 };
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
-use torii_proto::torii::status::v1::AdminResponse;
-use torii_proto::torii::status::v1::admin_response::Content;
-use torii_proto::torii::traffic::v1::{ProxyTrafficReport, RateLimitBatch};
+use torii_status_proto::status::v1::AdminResponse;
+use torii_status_proto::status::v1::admin_response::Content;
+use torii_status_proto::traffic::v1::{ProxyTrafficReport, RateLimitBatch};
 
 use super::callers::{Caller, PROXY};
 use super::endpoints::{
@@ -64,6 +65,15 @@ impl std::fmt::Display for AccessRequest {
     }
 }
 
+/// Returns the services that Torii's `.proto` files define.
+pub(super) fn torii_services() -> Vec<ServiceDescriptor> {
+    let status = DescriptorPool::decode(torii_status_proto::FILE_DESCRIPTOR_SET).unwrap();
+    descriptor::kuma()
+        .services()
+        .chain(status.services())
+        .collect()
+}
+
 /// Returns the paths of all methods of a service.
 fn methods(service: &str) -> Vec<String> {
     // This service uses Envoy's messages and is in neither descriptor pool.
@@ -72,10 +82,10 @@ fn methods(service: &str) -> Vec<String> {
             .map(|method| format!("/{service}/{method}"))
             .into();
     }
-    let pools = [descriptor::kuma(), descriptor::envoy()];
-    let found = pools
+    let found = torii_services()
         .into_iter()
-        .find_map(|pool| pool.get_service_by_name(service))
+        .chain(descriptor::envoy().services())
+        .find(|candidate| candidate.full_name() == service)
         .unwrap();
     found
         .methods()
@@ -211,7 +221,7 @@ pub(super) fn first_message(path: &str, name: &str) -> Vec<u8> {
     }
     if path.starts_with(&format!("/{PROXY_TOKENS}/")) {
         let node = node.iter().flat_map(Node::encode_to_vec).collect();
-        return torii_proto::torii::status::v1::RenewProxyTokenRequest { node }.encode_to_vec();
+        return torii_status_proto::status::v1::RenewProxyTokenRequest { node }.encode_to_vec();
     }
     if path.starts_with(&format!("/{HDS}/")) {
         let first = HealthCheckRequest {

@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use torii_local::LocalDeployment;
-use torii_proto::torii::traffic::v1::{Counts, ProxySeries, ProxyTrafficReport};
+use torii_status_proto::traffic::v1::{Counts, ProxySeries, ProxyTrafficReport};
 use torii_system_tests::raw_client::{Port, full_body, grpc_frame};
 use torii_system_tests::support::without_envoy;
 

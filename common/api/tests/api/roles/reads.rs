@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use torii_api_types::explain::{Explanation, RouteChoice};
 use torii_api_types::status::{ReportedProblem, ReportedZone, Status};
 use torii_auth::Identity;
-use torii_proto::torii::traffic::v1 as traffic;
 use torii_resource::ResourceKey;
+use torii_status_proto::traffic::v1 as traffic;
 
 use super::{User, detail, http_route, role_for, with_teams};
 use crate::fixture::Fixture;

@@ -24,11 +24,11 @@ use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDis
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_proto::kuma::system::v1alpha1::Config as ConfigSpec;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
 use torii_resource::Resource;
 use torii_resource::kinds::{Config, Dataplane};
 use torii_runtime::{ServeOptions, bind, clock, serve_plain};
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
+use torii_status_proto::status::v1::{ReportAck, ZoneReport};
 use torii_store::{Change, Proposal, Store};
 
 use crate::cluster::CLUSTER_ID;

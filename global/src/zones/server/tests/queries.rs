@@ -6,9 +6,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use torii_proto::kuma::mesh::v1alpha1::XdsConfigResponse;
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_client::GlobalKdsServiceClient;
 use torii_proto::kuma::mesh::v1alpha1::xds_config_response::Result as Dump;
-use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, Query, QueryResult};
+use torii_status_proto::status::v1::query::Subject;
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
+use torii_status_proto::status::v1::{ConfigForm, ConfigQuery, Query, QueryResult};
 
 use super::fixture::{Fixture, zone_request};
 use crate::zones::query_stream::MAX_IN_FLIGHT;

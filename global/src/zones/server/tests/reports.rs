@@ -7,8 +7,8 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use torii_api_types::status::ProxyState::{self, Acknowledged, Unknown};
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
-use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
-use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
+use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
+use torii_status_proto::status::v1::{ProxyReport, ZoneReport};
 
 use super::fixture::{Downstream, Fixture, zone_request};
 

@@ -11,8 +11,8 @@ use tokio::time::{Instant, timeout_at};
 
 use torii_ads::ProxyStatusTable;
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
 use torii_runtime::blocking_pool;
+use torii_status_proto::status::v1::{AdminPage, AdminRequest};
 
 use super::{DnsTracker, Evidence, Lookup, Resolution};
 use crate::engine::EngineHandle;

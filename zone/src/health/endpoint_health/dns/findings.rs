@@ -6,9 +6,9 @@ use torii_api_types::status::{ProblemCode, wire_name};
 use torii_index::ProxyId;
 use torii_ir::name::service_of_cluster;
 use torii_ir::{self as ir, Endpoint};
-use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneEgress;
+use torii_status_proto::status::v1::{Problem, Severity};
 use torii_translate::upstream::name::in_zone_proxy;
 
 use super::{DnsTracker, Resolution};

@@ -10,9 +10,9 @@ use torii_gateway_api::edge::AttachedPolicy;
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
 use torii_index::ListenerPolicies;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::hostname::{covers, specificity};
+use torii_status_proto::status::v1::Severity;
 
 use super::TableContext;
 use super::rule::{self, ListenerAddress};

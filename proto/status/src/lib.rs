@@ -1,0 +1,34 @@
+//! Generated messages and services for the status and the traffic of zones and proxies.
+//!
+//! Most features change these messages. They are not in `torii-proto`, so that such a change does
+//! not rebuild the store and the resource kinds.
+
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    unreachable_pub,
+    unused_qualifications
+)]
+#![allow(
+    clippy::all,
+    clippy::pedantic,
+    clippy::use_self,
+    clippy::default_trait_access
+)]
+
+/// The encoded `FileDescriptorSet` of this crate, from which the access tests list the services.
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// `torii.status.v1`
+pub mod status {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/torii.status.v1.rs"));
+    }
+}
+
+/// `torii.traffic.v1`
+pub mod traffic {
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/torii.traffic.v1.rs"));
+    }
+}
