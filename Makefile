@@ -176,14 +176,14 @@ bench-dataplane = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --be
 bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && \
 	common/console/browser/run bench.js $(OUT)/release/torii
 bench-edge = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
-	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/edge/bench.py target/bench/edge.json
 bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
-	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii bench-failover target/bench/failover.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/debug) chaos/failover/bench_failover.py target/bench/failover.json
 bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) mkdir -p target/tmp && \
 	$(CARGO) run -q -p torii-rollout --example gate_simulation > target/tmp/gate.json && \
-	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench-rollout target/bench/rollout.json target/tmp/gate.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_rollout.py target/bench/rollout.json target/tmp/gate.json
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
-	chaos/bench/first-run $(or $(BIN_DIR),$(OUT)/release)/torii target/bench/first-run.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/first_run.py target/bench/first-run.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
@@ -196,9 +196,9 @@ bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(if $(HAS_OLD),$(against) &&) $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
 bench-scale = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet -- scale
-bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
+bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/run $(OUT)/release chaos/kubernetes/bench.py target/bench/cluster.json
 bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
-	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/kubernetes/bench_gateway_api.py target/bench/gateway-api.json
 bench-unattended = $(if $(HAS_OLD),$(bench-compare),$(BUILD_RELEASE)) && $(BENCH) -p torii-bench --bench unattended
 bench-compare = $(against) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
 

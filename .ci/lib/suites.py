@@ -24,12 +24,11 @@ KDS = "common/kds zone/src/kds_client* global/src/zones*"
 ROUTING = "zone/index zone/ir zone/translate zone/render zone/pipeline/src"
 STATUS = "common/status common/api-types/src/status* common/api/src/status* global/src/status* chaos/system/tests/status"
 FAULT_TESTS = "chaos/system/src chaos/system/tests/faults deploy/local"
-EDGE_HARNESS = "chaos/edge/run chaos/edge/requirements.txt " + " ".join(
-    f"chaos/edge/{module}.py" for module in ("browser", "clients", "deployment", "resources", "services")
-)
+HARNESS = "chaos/run chaos/requirements.txt chaos/pytest.ini chaos/__init__.py chaos/conftest.py chaos/harness"
+LOCAL_HARNESS = f"{HARNESS} chaos/local"
 FAILOVER = "zone/gateway-api/src/failover.rs zone/ir/src/failover.rs zone/src/reconcilers/failover_ports.rs zone/src/cross_zone*"
 ROLLOUTS = "common/rollout common/api/src/rollouts* zone/src/rollouts* zone/src/engine/rollouts* cli/src/commands/rollout*"
-KUBERNETES = "zone/kube/src deploy/helm deploy/container chaos/kubernetes"
+KUBERNETES = f"zone/kube/src deploy/helm deploy/container chaos/kubernetes {HARNESS}"
 GATEWAY_API = "zone/gateway-api/src docs/tutorials/gateway-api.md"
 PACKAGES = "deploy/package deploy/systemd cli/Cargo.toml zone/kube/Cargo.toml"
 
@@ -39,17 +38,12 @@ NEXTEST = ".ci/test --workspace"
 LEFT_OUT = f"{NEXTEST} --ignore-default-filter -E 'not default() & "
 RENDERING_TESTS = "(package(/^torii-(pipeline|index|vip|gateway-api)$/) | binary(translate))"
 END_TO_END_TESTS = "(binary(e2e) & not test(/^(docs::guides|scale)::/))"
+RUN_PYTHON = 'chaos/run "${BIN_DIR:-$OUT/debug}"'
 BUILD_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD; }'
-BUILD_KUBE_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }'
-BINARIES = '"${BIN_DIR:-$OUT/debug}"'
-RUN_SCENARIOS = f"{BUILD_KUBE_UNLESS_BIN_DIR} && chaos/kubernetes/run {BINARIES}"
-RUN_EDGE = (
-    '$BUILD && env ${MINUTES:+TORII_EDGE_MINUTES="$MINUTES"} ${SEED:+TORII_EDGE_SEED="$SEED"} '
-    'chaos/edge/run "$OUT/debug/torii" pytest -k'
-)
-RUN_ROLLOUTS = (
-    f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} chaos/edge/run {BINARIES}/torii rollout -k'
-)
+RUN_ON_CLUSTERS = f'{{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }} && {RUN_PYTHON}'
+RUN_SCENARIOS = f"{RUN_ON_CLUSTERS} chaos/kubernetes/run.py"
+RUN_EDGE = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_EDGE_MINUTES="$MINUTES"}} ${{SEED:+TORII_EDGE_SEED="$SEED"}} {RUN_PYTHON} chaos/edge -k'
+RUN_ROLLOUTS = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/rollout -k'
 RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
 # This is the oldest commit that can be upgraded.
 RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
@@ -61,7 +55,7 @@ OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
 
 
 def scenarios(name, groups, subject, inputs="", seconds=480, needs=CLUSTER, lane=CLUSTER_LANE, **options):
-    """Returns a suite of Kubernetes scenarios, which `chaos/kubernetes/run` selects by `groups`."""
+    """Returns a suite of Kubernetes scenarios, which `chaos/kubernetes/run.py` selects by `groups`."""
     command = f"{RUN_SCENARIOS} {groups}"
     inputs = f"{KUBERNETES} {inputs}"
     return Suite(f"kubernetes-{name}", f"on real clusters: {subject}", command, inputs, seconds, needs, lane=lane, **options)
@@ -73,7 +67,7 @@ def rollouts(name, case, subject):
         f"rollout-{name}",
         f"staged rollouts with real Envoys: {subject}",
         f"{RUN_ROLLOUTS} '{case}'",
-        inputs=f"{ROLLOUTS} chaos/rollout {EDGE_HARNESS}",
+        inputs=f"{ROLLOUTS} chaos/rollout {LOCAL_HARNESS}",
         seconds=480,
         needs=("root", "nftables"),
         short="MINUTES=0",
@@ -111,7 +105,7 @@ SUITES = [
         "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`; SEED=n)",
         f'{RUN_EDGE} "$CASE"',
         inputs="common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge* "
-        f"common/issuers chaos/edge docs/guides/security/login.md {ENVOY}",
+        f"common/issuers chaos/edge {LOCAL_HARNESS} docs/guides/security/login.md {ENVOY}",
         seconds=480,
         needs=EDGE,
         short="CASE='not test_certificates'",
@@ -200,8 +194,7 @@ SUITES = [
     Suite(
         "gateway-api",
         "the conformance suite of Gateway API on a real cluster (TESTS='A B'; BIN_DIR=directory)",
-        f'{{ [ -n "$BIN_DIR$TESTS" ] || {RUN_MANIFESTS}; }} && '
-        f"{BUILD_KUBE_UNLESS_BIN_DIR} && chaos/kubernetes/conformance/run {BINARIES} $TESTS",
+        f'{{ [ -n "$BIN_DIR$TESTS" ] || {RUN_MANIFESTS}; }} && {RUN_ON_CLUSTERS} chaos/kubernetes/conformance/run.py $TESTS',
         inputs=f"{KUBERNETES} zone/gateway-api/src zone/translate/src/gateway_api* common/resource/src/gateway_api*",
         seconds=450,
         needs=CLUSTER_AND_GO,
@@ -333,7 +326,7 @@ SUITES = [
         "acme",
         "only the tests of test-edge that get certificates from Pebble (MINUTES=n)",
         f"{RUN_EDGE} test_certificates",
-        inputs=f"common/issuers global/src/reconcilers/acme* {EDGE_HARNESS} chaos/edge/conftest.py chaos/edge/test_certificates.py "
+        inputs=f"common/issuers global/src/reconcilers/acme* {LOCAL_HARNESS} chaos/edge/conftest.py chaos/edge/test_certificates.py "
         "docs/guides/security/automatic-certificates.md",
         seconds=480,
         needs=EDGE,
@@ -343,10 +336,9 @@ SUITES = [
     Suite(
         "failover",
         "health endpoints, drains and failover in three zones (CASE=expression; MINUTES=10 without the global control plane; BIN_DIR=directory)",
-        f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_FAILOVER_MINUTES="$MINUTES"}} '
-        f'chaos/edge/run {BINARIES}/torii failover -k "$CASE"',
+        f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_FAILOVER_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/failover -k "$CASE"',
         inputs=f"{FAILOVER} zone/ir/src/health_endpoint* zone/agent/src/zone_drain* global/src/reconcilers/drains* chaos/failover "
-        f"{EDGE_HARNESS} docs/guides/traffic/global-traffic.md",
+        f"{LOCAL_HARNESS} docs/guides/traffic/global-traffic.md",
         seconds=480,
         needs=("root", "nftables", "chromium"),
         short="MINUTES=0",

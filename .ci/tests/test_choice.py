@@ -68,6 +68,14 @@ class Changes(unittest.TestCase):
         for path in ("common/resource/src/edge.rs", "zone/gateway-api/src/edge/compile.rs", "zone/translate/src/edge/combine.rs", "zone/render/src/slot.rs"):
             self.assertIn("edge", after_change(path)[1], path)
 
+    def test_shared_python_module_selects_suites_that_use_it(self):
+        python = {suite.name for suite in SUITES if "chaos/run" in suite.command}
+        local = {"edge", "acme", "failover", "rollout-gate", "rollout-changes", "rollout-faults"}
+        self.assertLessEqual({*local, "gateway-api", "kubernetes-main"}, python)
+        for path in ("chaos/run", "chaos/requirements.txt", "chaos/conftest.py", "chaos/harness/files.py"):
+            self.assertEqual(after_change(path)[0], python, path)
+        self.assertEqual(after_change("chaos/local/deployment.py")[0], local)
+
     def test_documentation_and_record_select_nothing(self):
         for path in ("CONTRIBUTING.md", "docs/internals/testing.md", "chaos/fuzz/README.md", RECORD):
             self.assertEqual(after_change(path)[0], set(), path)

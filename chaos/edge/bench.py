@@ -10,17 +10,17 @@ import os
 import statistics
 import sys
 import time
-from pathlib import Path
 
 import yaml
 
-import services
-from clients import Connection
-from deployment import DIR, ZONES, Deployment, clear_directory, wait_until
-from instructions import instructions_per_request, start_counted_proxy
-from resources import Site, policy
-from services import SERVICES
-from test_changes import change_each_policy
+from chaos.edge.test_changes import change_each_policy
+from chaos.harness.files import write_results
+from chaos.local import services
+from chaos.local.clients import Connection
+from chaos.local.deployment import DIR, ZONES, Deployment, clear_directory, wait_until
+from chaos.local.instructions import instructions_per_request, start_counted_proxy
+from chaos.local.resources import Site, policy
+from chaos.local.services import SERVICES
 
 APIS = ["HTTPRoute", "MeshGatewayRoute"]
 EAST = {"east": ZONES["east"]}
@@ -122,9 +122,7 @@ def main():
         record("route_change_jwt_ratio", api, with_policy / without, f"{1000 * with_policy:.1f} and {1000 * without:.1f} ms")
         deployment.remove_proxy("east", site.east)
     deployment.stop()
-    output = Path(sys.argv[1])
-    output.parent.mkdir(parents=True, exist_ok=True)
-    output.write_text(json.dumps(results, indent=2) + "\n")
+    write_results(sys.argv[1], results)
 
 
 if __name__ == "__main__":

@@ -4,12 +4,12 @@ import itertools
 
 import pytest
 
-import services
-from browser import open_page
-from clients import request
-from deployment import PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
-from resources import APIS, Site, certificate_secrets
-from services import SERVICES, Certificate
+from chaos.local import services
+from chaos.local.browser import open_page
+from chaos.local.clients import request
+from chaos.local.deployment import PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
+from chaos.local.resources import APIS, Site, certificate_secrets
+from chaos.local.services import SERVICES, Certificate
 
 ISSUER_PORTS = itertools.count(7000)
 

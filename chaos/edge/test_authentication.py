@@ -7,9 +7,9 @@ import time
 import bcrypt
 import pytest
 
-from clients import Connection, request
-from deployment import DIR, proxy_name, wait_until
-from resources import Site, ca_bundle, from_guide, policy, secret
+from chaos.local.clients import Connection, request
+from chaos.local.deployment import DIR, proxy_name, wait_until
+from chaos.local.resources import Site, ca_bundle, from_guide, policy, secret
 
 CLIENT_SECRET = "a secret+with/symbols"
 ROLES = "https://example.com/roles"

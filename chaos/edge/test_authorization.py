@@ -5,11 +5,11 @@ import time
 
 import pytest
 
-from clients import HOST, http3_status, open_socket, request
-from deployment import Process, wait_until
-from resources import GATEWAY_API, Site, backend, ca_bundle, from_guide, kubernetes, policy
-from services import SERVICES, AuthorizationServer, Certificate
-from test_authentication import CLIENT_SECRET, check_tokens
+from chaos.edge.test_authentication import CLIENT_SECRET, check_tokens
+from chaos.local.clients import HOST, http3_status, open_socket, request
+from chaos.local.deployment import Process, wait_until
+from chaos.local.resources import GATEWAY_API, Site, backend, ca_bundle, from_guide, kubernetes, policy
+from chaos.local.services import SERVICES, AuthorizationServer, Certificate
 
 OFFICE, BALANCER, STRANGER = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 ADMINS = [{"claims": [{"claim": ["groups"], "anyOf": ["admin"]}]}]

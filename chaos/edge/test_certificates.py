@@ -11,9 +11,9 @@ import time
 import pytest
 from cryptography import x509
 
-from clients import HOST, open_socket
-from deployment import Process, wait_until
-from resources import Site, ca_bundle, from_guide, policy
+from chaos.local.clients import HOST, open_socket
+from chaos.local.deployment import Process, wait_until
+from chaos.local.resources import Site, ca_bundle, from_guide, policy
 
 DIRECTORY = "https://localhost:14000/dir"
 OTHER = "blog.example.com"

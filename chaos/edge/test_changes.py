@@ -8,11 +8,11 @@ import time
 
 import bcrypt
 
-from clients import HOST, Connection
-from deployment import DRAIN_SECONDS
-from resources import backend, ca_bundle, policy, secret
-from test_authentication import CLIENT_SECRET
-from test_traffic import HTML, open_websocket
+from chaos.edge.test_authentication import CLIENT_SECRET
+from chaos.edge.test_traffic import HTML, open_websocket
+from chaos.local.clients import HOST, Connection
+from chaos.local.deployment import DRAIN_SECONDS
+from chaos.local.resources import backend, ca_bundle, policy, secret
 
 USERS = "jo:" + bcrypt.hashpw(b"correct", bcrypt.gensalt(4)).decode()
 

@@ -8,10 +8,10 @@ import zlib
 import grpc
 import websockets.sync.client
 
-from clients import HOST, Connection, open_socket, request
-from deployment import wait_until
-from resources import GATEWAY_API, backend, kubernetes, policy
-from services import PAGE, SERVICES, Server
+from chaos.local.clients import HOST, Connection, open_socket, request
+from chaos.local.deployment import wait_until
+from chaos.local.resources import GATEWAY_API, backend, kubernetes, policy
+from chaos.local.services import PAGE, SERVICES, Server
 
 MIB = 1 << 20
 HTML = {"accept": "text/html"}

@@ -5,10 +5,11 @@ import socket
 import subprocess
 from pathlib import Path
 
-from clients import HOST
-from deployment import DIR, Process, wait_until
+from chaos.harness.files import REPO_ROOT
+from chaos.local.clients import HOST
+from chaos.local.deployment import DIR, Process, wait_until
 
-EXAMPLE = Path(__file__).parents[2] / "deploy/examples/global-traffic/dns"
+EXAMPLE = REPO_ROOT / "deploy/examples/global-traffic/dns"
 # The interval of PowerDNS's probes plus the TTL of the record.
 SECONDS = 5 + 5
 UNBOUND = """

@@ -3,20 +3,19 @@
 Run it with `make bench-failover`. Only Envoy and the DNS servers are timed, so a debug build of Torii gives the same figures.
 """
 
-import json
 import os
 import random
 import statistics
 import sys
 import time
-from pathlib import Path
 
-import balancer
-from clients import Connection, request
-from deployment import wait_until
-from instructions import instructions_per_request, start_counted_proxy
-from scenarios import drain_under_clients, scale_under_load
-from shop import GATEWAYS, Load, Shop, get, health, health_of_zones, responder
+from chaos.failover import balancer
+from chaos.failover.scenarios import drain_under_clients, scale_under_load
+from chaos.failover.shop import GATEWAYS, Load, Shop, get, health, health_of_zones, responder
+from chaos.harness.files import write_results
+from chaos.local.clients import Connection, request
+from chaos.local.deployment import wait_until
+from chaos.local.instructions import instructions_per_request, start_counted_proxy
 
 ROUNDS = int(os.environ.get("TORII_BENCH_ROUNDS", 3))
 FAILOVER = {"eu-1": ["eu-2"], "eu-2": ["eu-1"]}
@@ -82,9 +81,7 @@ def main():
     without, with_policy = local_instructions(shop)
     record("local_cpu_ratio", with_policy / without, f"({with_policy:,.0f} and {without:,.0f} instructions)")
     shop.stop()
-    output = Path(sys.argv[1])
-    output.parent.mkdir(parents=True, exist_ok=True)
-    output.write_text(json.dumps(results, indent=2) + "\n")
+    write_results(sys.argv[1], results)
 
 
 if __name__ == "__main__":

@@ -2,9 +2,9 @@
 
 import pytest
 
-import balancer
-from deployment import wait_until
-from shop import GATEWAYS, Shop, health_of_zones
+from chaos.failover import balancer
+from chaos.failover.shop import GATEWAYS, Shop, health_of_zones
+from chaos.local.deployment import wait_until
 
 
 @pytest.fixture(scope="session")

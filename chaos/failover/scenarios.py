@@ -5,11 +5,11 @@ import http.client
 import itertools
 import random
 
-import balancer
-from browser import open_page
-from clients import HOST, Response, request
-from deployment import wait_until
-from shop import GATEWAYS, ZONES, Load, get, is_alive, open_websocket, responder, zone_of_port
+from chaos.failover import balancer
+from chaos.failover.shop import GATEWAYS, ZONES, Load, get, is_alive, open_websocket, responder, zone_of_port
+from chaos.local.browser import open_page
+from chaos.local.clients import HOST, Response, request
+from chaos.local.deployment import wait_until
 
 CLIENT = "127.0.0.99"
 POLL = """() => {

@@ -14,11 +14,11 @@ import time
 
 import websockets.sync.client
 
-import services
-from clients import HOST, open_socket, request
-from deployment import Deployment, clear_directory, proxy_name, wait_until
-from resources import Site, certificate_secrets, policy
-from services import Certificate
+from chaos.local import services
+from chaos.local.clients import HOST, open_socket, request
+from chaos.local.deployment import Deployment, clear_directory, proxy_name, wait_until
+from chaos.local.resources import Site, certificate_secrets, policy
+from chaos.local.services import Certificate
 
 ZONES = {"eu-1": "127.0.0.21", "eu-2": "127.0.0.22", "us-1": "127.0.0.23"}
 GATEWAYS = {"eu-1": "127.0.0.31", "eu-2": "127.0.0.32", "us-1": "127.0.0.33"}

@@ -4,9 +4,9 @@ import concurrent.futures
 import re
 import shutil
 
-from deployment import DIR, proxy_name, wait_until
-from scenarios import drain_under_clients
-from shop import BLOG, GATEWAYS, Load, get, health, health_of_zones, responder
+from chaos.failover.scenarios import drain_under_clients
+from chaos.failover.shop import BLOG, GATEWAYS, Load, get, health, health_of_zones, responder
+from chaos.local.deployment import DIR, proxy_name, wait_until
 
 
 def test_06_drain_moves_chromium_and_a_keep_alive_client(shop):

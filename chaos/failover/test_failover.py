@@ -11,12 +11,12 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from clients import HOST
-from deployment import wait_until
-from resources import policy
-from scenarios import CLIENT, scale_under_load
-from services import Certificate, start_grpc_server
-from shop import FAILOVER_PORT, GATEWAYS, SOCKET_PORT, ZONES, Load, get, health, is_alive, open_websocket, responder
+from chaos.failover.scenarios import CLIENT, scale_under_load
+from chaos.failover.shop import FAILOVER_PORT, GATEWAYS, SOCKET_PORT, ZONES, Load, get, health, is_alive, open_websocket, responder
+from chaos.local.clients import HOST
+from chaos.local.deployment import wait_until
+from chaos.local.resources import policy
+from chaos.local.services import Certificate, start_grpc_server
 
 
 def test_10_no_request_fails_or_is_repeated_while_a_service_scales(shop):

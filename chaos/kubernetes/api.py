@@ -6,7 +6,7 @@ import ssl
 import threading
 import time
 
-import observations
+from chaos.kubernetes import observations
 
 
 class ApiError(Exception):

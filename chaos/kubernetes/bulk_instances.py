@@ -3,9 +3,9 @@
 import os
 import threading
 
-from api import Informer
-from chart import GATEWAY, KUMA_API
-from simulated_node import SimulatedNode
+from chaos.kubernetes.api import Informer
+from chaos.kubernetes.chart import GATEWAY, KUMA_API
+from chaos.kubernetes.simulated_node import SimulatedNode
 
 # A multiple of 250.
 INSTANCE_COUNT = int(os.environ.get("TORII_INSTANCES", 1000))

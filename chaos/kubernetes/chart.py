@@ -2,12 +2,11 @@
 
 import json
 import pathlib
-import re
 
-import observations
-from clients import http_get
-from cluster import REPO_ROOT
-from registry import PUBLIC
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes import observations
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.registry import PUBLIC
 
 OBJECTS = pathlib.Path(__file__).with_name("objects.yaml").read_text()
 MESH = pathlib.Path(__file__).with_name("mesh.yaml").read_text()
@@ -27,10 +26,6 @@ def install(cluster, *values, action="install", chart=None, registry=PUBLIC, fla
     settings = [*helm_settings(values, registry), *flags]
     chart = chart or REPO_ROOT / "deploy/helm/torii"
     cluster.helm(action, "torii", chart, "--namespace", SYSTEM_NAMESPACE, "--create-namespace", *settings)
-
-
-def code_blocks(page, language):
-    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (REPO_ROOT / page).read_text())
 
 
 def remove_installation(cluster):

@@ -6,8 +6,8 @@ import time
 import urllib.error
 import urllib.request
 
-import observations
-from network import url_host
+from chaos.kubernetes import observations
+from chaos.kubernetes.network import url_host
 
 # Ignores the host's HTTP proxy.
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))

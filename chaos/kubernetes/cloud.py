@@ -4,8 +4,8 @@ import ipaddress
 import threading
 import time
 
-from api import ApiError, Informer
-from node import NODE_NAME
+from chaos.kubernetes.api import ApiError, Informer
+from chaos.kubernetes.node import NODE_NAME
 
 
 def reconcile_forever(api, path, reconcile):

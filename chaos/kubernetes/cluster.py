@@ -10,28 +10,28 @@ import subprocess
 import sys
 import time
 
-import observations
-import registry
-from api import ApiClient, ApiError
-from cloud import Cloud
-from network import Ipv4Network, start_router, url_host
-from node import NODE_NAME, Node
-from pod import ExecError
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes import observations, registry
+from chaos.kubernetes.api import ApiClient, ApiError
+from chaos.kubernetes.cloud import Cloud
+from chaos.kubernetes.network import Ipv4Network, start_router, url_host
+from chaos.kubernetes.node import NODE_NAME, Node
+from chaos.kubernetes.pod import ExecError
 
 TEST_DIR = pathlib.Path(__file__).resolve().parent
-REPO_ROOT = TEST_DIR.parents[1]
-ENVOY = pathlib.Path(os.environ.get("TORII_ENVOY") or REPO_ROOT / ".envoy/bin/envoy").absolute()
+ENVOY = pathlib.Path(os.environ["TORII_ENVOY"]).absolute()
 WAIT_TIMEOUT_SECONDS = 300
 
 
-def prepare(bin_dir):
-    """Installs the programs, builds the images with the binaries in `bin_dir`, and passes both on in the environment."""
+def prepare():
+    """Installs the programs, builds the images with the binaries under test, and passes both on in the environment."""
     if "TORII_CLUSTER_IMAGES" in os.environ:
         return
     check = subprocess.run([TEST_DIR / "isolate", "--check"], stdout=subprocess.PIPE, text=True)
     if check.returncode:
         sys.exit(f"this host cannot run a Kubernetes node, which needs {check.stdout.strip()}")
-    start, bin_dir = time.monotonic(), pathlib.Path(bin_dir).resolve()
+    start = time.monotonic()
+    bin_dir = pathlib.Path(os.environ["TORII_BINARY"]).parent
     install = lambda *args: subprocess.check_output([TEST_DIR / "install", *args], text=True).strip()
     kubernetes, node = install(), install("--node")
     script_hash = hashlib.sha256((REPO_ROOT / "deploy/container/build.sh").read_bytes()).hexdigest()[:12]
@@ -47,7 +47,7 @@ def prepare(bin_dir):
 def enter_namespaces():
     """Replaces this process with the same command in `isolate`. Returns only in that command."""
     if "TORII_CLUSTER_DIR" not in os.environ:
-        os.execv(TEST_DIR / "isolate", [TEST_DIR / "isolate", sys.executable, *sys.argv])
+        os.execv(TEST_DIR / "isolate", [TEST_DIR / "isolate", sys.executable, *sys.orig_argv[1:]])
 
 
 class Clusters:

@@ -5,9 +5,10 @@ import os
 import pathlib
 import subprocess
 
-from chart import code_blocks, install, is_pod_ready
-from cluster import TEST_DIR
-from registry import PUBLIC
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.chart import install, is_pod_ready
+from chaos.kubernetes.cluster import TEST_DIR
+from chaos.kubernetes.registry import PUBLIC
 
 GATEWAY_API = "/apis/gateway.networking.k8s.io/v1"
 

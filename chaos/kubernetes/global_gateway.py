@@ -2,9 +2,9 @@
 
 import json
 
-from chart import apply_when_available
-from clients import http_get
-from gateway_api import application, apply, download, gateway, gateway_path, resource, route
+from chaos.kubernetes.chart import apply_when_available
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import application, apply, download, gateway, gateway_path, resource, route
 
 HEALTH = "/.well-known/torii/health"
 

@@ -9,10 +9,10 @@ import pathlib
 import shlex
 import subprocess
 
-import registry
-from chart import apply_when_available
-from cluster import ENVOY
-from zones import run_script
+from chaos.kubernetes import registry
+from chaos.kubernetes.chart import apply_when_available
+from chaos.kubernetes.cluster import ENVOY
+from chaos.kubernetes.zones import run_script
 
 NAMESPACE = "kuma-system"
 GLOBAL_RESOURCES, OBJECTS = pathlib.Path(__file__).with_name("kuma.yaml").read_text().split("# Kubernetes objects\n")

@@ -6,7 +6,7 @@ import ssl
 import threading
 import time
 
-from network import HttpServer
+from chaos.kubernetes.network import HttpServer
 
 GROUP = "external.metrics.k8s.io"
 

@@ -4,9 +4,8 @@ import json
 import pathlib
 import subprocess
 
-import network
-import registry
-from pod import Pod
+from chaos.kubernetes import network, registry
+from chaos.kubernetes.pod import Pod
 
 NODE_NAME = "node"
 # The kubelet and containerd write to fixed paths in these directories, whatever their flags say.

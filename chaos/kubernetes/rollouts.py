@@ -2,8 +2,8 @@
 
 import json
 
-import observations
-from chart import SYSTEM_NAMESPACE
+from chaos.kubernetes import observations
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE
 
 ROLLED_OUT = "torii.io/RolledOut"
 # On a busy host, latency and the rate of requests vary too much for such short baselines.

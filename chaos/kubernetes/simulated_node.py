@@ -4,7 +4,7 @@ import itertools
 import json
 import time
 
-from cloud import reconcile_forever
+from chaos.kubernetes.cloud import reconcile_forever
 
 NAME = "simulated"
 TAINT = {"key": NAME, "effect": "NoSchedule"}

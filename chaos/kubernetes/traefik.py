@@ -2,8 +2,8 @@
 
 import pathlib
 
-from chart import load_balancer_address
-from clients import http_get
+from chaos.kubernetes.chart import load_balancer_address
+from chaos.kubernetes.clients import http_get
 
 TRAEFIK = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 

@@ -3,7 +3,8 @@
 import collections
 import shlex
 
-from chart import (
+from chaos.harness.files import REPO_ROOT, code_blocks
+from chaos.kubernetes.chart import (
     APPLICATION,
     GATEWAY,
     INSTANCE,
@@ -11,16 +12,14 @@ from chart import (
     ROUTE,
     SYSTEM_NAMESPACE,
     apply_when_available,
-    code_blocks,
     gateway_address,
     helm_settings,
     is_pod_ready,
     torii,
 )
-from clients import http_get
-from cluster import REPO_ROOT
-from gateway_api import download
-from network import DualStackNetwork
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import download
+from chaos.kubernetes.network import DualStackNetwork
 
 PODS = [f"torii-control-plane-{number}" for number in range(3)]
 # The gateway runs in `east`, and its backend in `west`.

@@ -15,13 +15,14 @@ import sys
 import time
 from pathlib import Path
 
-import services
-from clients import Connection
-from deployment import ZONES, Deployment, clear_directory, wait_until
-from instructions import instructions_per_request, start_counted_proxy
-from replicas import HTTP, Replicas, RolloutDeployment, stage
-from resources import Site
-from services import SERVICES
+from chaos.harness.files import write_results
+from chaos.local import services
+from chaos.local.clients import Connection
+from chaos.local.deployment import ZONES, Deployment, clear_directory, wait_until
+from chaos.local.instructions import instructions_per_request, start_counted_proxy
+from chaos.local.resources import Site
+from chaos.local.services import SERVICES
+from chaos.rollout.replicas import HTTP, Replicas, RolloutDeployment, stage
 
 APIS = os.environ.get("TORII_BENCH_APIS", "HTTPRoute MeshGatewayRoute MeshHTTPRoute").split()
 EAST = {"east": ZONES["east"]}
@@ -137,8 +138,7 @@ def main():
             for key, value in measure().items():
                 results[key] = round(value, 3)
                 print(f"{key}: {results[key]}", flush=True)
-    output.parent.mkdir(parents=True, exist_ok=True)
-    output.write_text(json.dumps(results, indent=2) + "\n")
+    write_results(output, results)
 
 
 if __name__ == "__main__":

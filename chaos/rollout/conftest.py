@@ -2,7 +2,7 @@
 
 import pytest
 
-from replicas import Replicas, RolloutDeployment
+from chaos.rollout.replicas import Replicas, RolloutDeployment
 
 
 @pytest.fixture(scope="session")

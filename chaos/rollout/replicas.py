@@ -4,10 +4,10 @@ import functools
 import itertools
 import json
 
-from clients import Connection
-from deployment import PROXIES, ZONES, Deployment, clear_directory, proxy_name, wait_until
-from resources import Site
-from traffic import Backend, Traffic
+from chaos.local.clients import Connection
+from chaos.local.deployment import PROXIES, ZONES, Deployment, clear_directory, proxy_name, wait_until
+from chaos.local.resources import Site
+from chaos.rollout.traffic import Backend, Traffic
 
 APIS = ["HTTPRoute", "MeshGatewayRoute", "MeshHTTPRoute"]
 HTTP = {"http": ("HTTP", 80, None)}

@@ -6,12 +6,12 @@ import json
 import pytest
 import websockets.sync.client
 
-import services
-from clients import HOST, open_socket, request
-from deployment import ZONES, proxy_name
-from replicas import APIS, HTTP, IGNORE_TIMING, PAUSE, backends, stage, wait
-from resources import certificate_secrets, policy
-from services import SERVICES, Certificate
+from chaos.local import services
+from chaos.local.clients import HOST, open_socket, request
+from chaos.local.deployment import ZONES, proxy_name
+from chaos.local.resources import certificate_secrets, policy
+from chaos.local.services import SERVICES, Certificate
+from chaos.rollout.replicas import APIS, HTTP, IGNORE_TIMING, PAUSE, backends, stage, wait
 
 
 @pytest.fixture(scope="module")

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from clients import HOST
-from replicas import APIS, NUMBERS, PAUSE, Rollout, stage, wait
-from resources import secret
+from chaos.local.clients import HOST
+from chaos.local.resources import secret
+from chaos.rollout.replicas import APIS, NUMBERS, PAUSE, Rollout, stage, wait
 
 COMMANDS = ["promote", "pause", "abort", "retry"]
 # The phase, stage and attempt after each of COMMANDS. None means that the command is refused.

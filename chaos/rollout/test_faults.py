@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from deployment import proxy_name
-from replicas import FINISHED, IGNORE_TIMING, Rollout, stage, wait
-from traffic import Traffic
+from chaos.local.deployment import proxy_name
+from chaos.rollout.replicas import FINISHED, IGNORE_TIMING, Rollout, stage, wait
+from chaos.rollout.traffic import Traffic
 
 
 def cut_off(deployment, zone):

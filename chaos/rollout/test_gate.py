@@ -6,9 +6,9 @@ import time
 import grpc
 import pytest
 
-from deployment import ZONES, proxy_name
-from replicas import IGNORE_TIMING, PAUSE, backends, stage
-from traffic import GrpcTraffic, Traffic, run, start_grpc_backend
+from chaos.local.deployment import ZONES, proxy_name
+from chaos.rollout.replicas import IGNORE_TIMING, PAUSE, backends, stage
+from chaos.rollout.traffic import GrpcTraffic, Traffic, run, start_grpc_backend
 
 OUTAGE_SECONDS = max(60 * float(os.environ.get("TORII_ROLLOUT_MINUTES", 2)), 15)
 # No bad change may pass only because the host is slow.

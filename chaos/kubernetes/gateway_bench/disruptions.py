@@ -4,10 +4,9 @@ import collections
 import threading
 import time
 
-import gateway_api
-from chart import SYSTEM_NAMESPACE, is_pod_ready
-
-from .setup import CONTROL_PLANE_POD, GatewayClient, routes_path, rule, scaled
+from chaos.kubernetes import gateway_api
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, is_pod_ready
+from chaos.kubernetes.gateway_bench.setup import CONTROL_PLANE_POD, GatewayClient, routes_path, rule, scaled
 
 REQUEST_INTERVAL_SECONDS = 0.005
 ROUTE_CHANGES, CHANGE_INTERVAL_SECONDS = 20, 0.2

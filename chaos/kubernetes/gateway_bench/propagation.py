@@ -4,10 +4,9 @@ import collections
 import statistics
 import time
 
-import gateway_api
-from cluster import WAIT_TIMEOUT_SECONDS
-
-from .setup import GatewayClient, http_route, in_parallel, routes_path, rule, scaled
+from chaos.kubernetes import gateway_api
+from chaos.kubernetes.cluster import WAIT_TIMEOUT_SECONDS
+from chaos.kubernetes.gateway_bench.setup import GatewayClient, http_route, in_parallel, routes_path, rule, scaled
 
 ROUTES, WINDOW, ATTACHED_ROUTES = scaled(3000, 10), scaled(100, 5), scaled(1000)
 POLL_SECONDS = 0.005

@@ -4,10 +4,9 @@ import base64
 import ssl
 import time
 
-import gateway_api
-from chart import generate_certificate
-
-from .setup import GatewayClient, http_route, routes_path, rule
+from chaos.kubernetes import gateway_api
+from chaos.kubernetes.chart import generate_certificate
+from chaos.kubernetes.gateway_bench.setup import GatewayClient, http_route, routes_path, rule
 
 POLL_SECONDS = 0.01
 GATEWAY = "second"

@@ -4,11 +4,17 @@ import os
 import pathlib
 import time
 
-import gateway_api
-import simulated_node
-from chart import SYSTEM_NAMESPACE
-
-from .setup import CONTROL_PLANE_POD, GatewayClient, http_route, in_parallel, routes_path, rule, scaled
+from chaos.kubernetes import gateway_api, simulated_node
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE
+from chaos.kubernetes.gateway_bench.setup import (
+    CONTROL_PLANE_POD,
+    GatewayClient,
+    http_route,
+    in_parallel,
+    routes_path,
+    rule,
+    scaled,
+)
 
 NAMESPACES, ROUTES_PER_NAMESPACE = scaled(50), 100
 CHURN_SECONDS, IDLE_SECONDS = scaled(60, 10), scaled(300, 20)

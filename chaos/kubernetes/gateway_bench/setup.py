@@ -6,9 +6,9 @@ import http.client
 import json
 import os
 
-import gateway_api
-from chart import SYSTEM_NAMESPACE
-from gateway_api import GATEWAY_API
+from chaos.kubernetes import gateway_api
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE
+from chaos.kubernetes.gateway_api import GATEWAY_API
 
 SCALE = float(os.environ.get("TORII_BENCH_SCALE", 1))
 CONTROL_PLANE_POD = "torii-control-plane-0"

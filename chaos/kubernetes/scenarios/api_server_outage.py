@@ -2,8 +2,8 @@
 
 import time
 
-from chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition
-from clients import BackgroundTraffic, http_get
+from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 OUTAGE_SECONDS = 60
 

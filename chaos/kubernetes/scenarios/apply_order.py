@@ -2,8 +2,8 @@
 
 import random
 
-from chart import KUMA_API, OBJECTS, gateway_address, torii
-from clients import http_get
+from chaos.kubernetes.chart import KUMA_API, OBJECTS, gateway_address, torii
+from chaos.kubernetes.clients import http_get
 
 ROUNDS = 2
 

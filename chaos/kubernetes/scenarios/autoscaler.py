@@ -4,9 +4,9 @@ import contextlib
 import json
 import threading
 
-from chart import gateway_address, ready_condition
-from clients import BackgroundTraffic
-from metrics import MetricsAdapter
+from chaos.kubernetes.chart import gateway_address, ready_condition
+from chaos.kubernetes.clients import BackgroundTraffic
+from chaos.kubernetes.metrics import MetricsAdapter
 
 DEPLOYMENT_PATH = "/apis/apps/v1/namespaces/default/deployments/edge-gateway"
 AUTOSCALER = {

@@ -5,9 +5,16 @@ import pathlib
 import socket
 import ssl
 
-import observations
-from chart import GATEWAY, KUMA_API, SYSTEM_NAMESPACE, gateway_address, generate_certificate, ready_condition
-from clients import http_get
+from chaos.kubernetes import observations
+from chaos.kubernetes.chart import (
+    GATEWAY,
+    KUMA_API,
+    SYSTEM_NAMESPACE,
+    gateway_address,
+    generate_certificate,
+    ready_condition,
+)
+from chaos.kubernetes.clients import http_get
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 HTTPS_LISTENER = "      - { port: 8443, protocol: HTTPS, tls: { mode: TERMINATE, certificates: [{ secret: shop }] } }\n"

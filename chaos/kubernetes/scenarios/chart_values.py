@@ -1,7 +1,7 @@
 """The API server accepts the chart in every mode, and the chart rejects invalid values."""
 
-from chart import remove_installation
-from cluster import REPO_ROOT
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes.chart import remove_installation
 
 
 def run(cluster):

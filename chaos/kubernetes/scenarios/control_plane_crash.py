@@ -1,7 +1,7 @@
 """A control plane that is killed in the middle of a reconciliation completes it after the restart."""
 
-from chart import INSTANCE, ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition, torii
-from clients import BackgroundTraffic, http_get
+from chaos.kubernetes.chart import INSTANCE, ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition, torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 # The objects that the controller creates for an instance, in order.
 STEPS = [

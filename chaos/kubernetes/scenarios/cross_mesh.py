@@ -2,8 +2,8 @@
 
 import pathlib
 
-from chart import MESH, start_client
-from clients import curl
+from chaos.kubernetes.chart import MESH, start_client
+from chaos.kubernetes.clients import curl
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 OTHER_MESH = MESH.replace("name: default", "name: other")

@@ -1,7 +1,7 @@
 """Traefik, as a delegated gateway, serves an Ingress for a Service and one for an ExternalName Service."""
 
-from chart import torii
-from traefik import TRAEFIK, through_traefik
+from chaos.kubernetes.chart import torii
+from chaos.kubernetes.traefik import TRAEFIK, through_traefik
 
 # By default, Traefik connects to the pods of a Service.
 INGRESS = """

@@ -2,9 +2,9 @@
 
 import json
 
-from chart import gateway_address, start_client
-from clients import BackgroundTraffic, curl, http_get
-from network import url_host
+from chaos.kubernetes.chart import gateway_address, start_client
+from chaos.kubernetes.clients import BackgroundTraffic, curl, http_get
+from chaos.kubernetes.network import url_host
 
 SERVICE_PATH = "/api/v1/namespaces/{}/services/{}"
 

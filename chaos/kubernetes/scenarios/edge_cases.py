@@ -4,7 +4,7 @@ import base64
 import json
 import pathlib
 
-from chart import (
+from chaos.kubernetes.chart import (
     GATEWAY,
     INSTANCE,
     KUMA_API,
@@ -15,7 +15,7 @@ from chart import (
     ready_condition,
     torii,
 )
-from clients import BackgroundTraffic, http_get
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/meshgatewayinstances.kuma.io"

@@ -3,7 +3,7 @@
 import json
 import pathlib
 
-from chart import (
+from chaos.kubernetes.chart import (
     GATEWAY,
     INSTANCE,
     KUMA_API,
@@ -13,7 +13,7 @@ from chart import (
     generate_certificate,
     ready_condition,
 )
-from clients import BackgroundTraffic, http_get
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 ROLE = "clusterrole torii-control-plane-torii-system"

@@ -1,7 +1,7 @@
 """Resources applied with kubectl are served and report status, and scaling or restarting a gateway drops no requests."""
 
-from chart import GATEWAY, ROUTE, gateway_address, is_rejected, ready_condition
-from clients import BackgroundTraffic, http_get
+from chaos.kubernetes.chart import GATEWAY, ROUTE, gateway_address, is_rejected, ready_condition
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 
 def run(cluster):

@@ -3,9 +3,17 @@
 import http.client
 import ssl
 
-from chart import generate_certificate
-from clients import http_get
-from gateway_api import application, apply, delete_all, gateway, gateway_path, programmed_address, route
+from chaos.kubernetes.chart import generate_certificate
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import (
+    application,
+    apply,
+    delete_all,
+    gateway,
+    gateway_path,
+    programmed_address,
+    route,
+)
 
 CHALLENGE = "/.well-known/acme-challenge/token"
 

@@ -1,7 +1,7 @@
 """With the default Service, an address rule sees the address of a client outside the cluster, and not the node's."""
 
-from clients import http_get
-from gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
 
 
 def allow(name, *addresses):

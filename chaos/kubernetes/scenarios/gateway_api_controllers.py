@@ -1,7 +1,16 @@
 """A route has a Torii parent and a Traefik parent. After 50 edits each has one status entry, and both serve the route."""
 
-from clients import http_get
-from gateway_api import GATEWAY_API, application, apply, delete_all, gateway, programmed_address, resource, route
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import (
+    GATEWAY_API,
+    application,
+    apply,
+    delete_all,
+    gateway,
+    programmed_address,
+    resource,
+    route,
+)
 
 ROUTES = f"{GATEWAY_API}/namespaces/default/httproutes"
 TORII, TRAEFIK = "torii.io/gateway-controller", "traefik.io/gateway-controller"

@@ -2,10 +2,10 @@
 
 import re
 
-from chart import torii
-from clients import BackgroundTraffic, http_get
-from gateway_api import gateway_path
-from global_gateway import HEALTH, serve_shop
+from chaos.kubernetes.chart import torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import gateway_path
+from chaos.kubernetes.global_gateway import HEALTH, serve_shop
 
 CLIENT = re.compile(r"(?m)^x-forwarded-for: (.*)$")
 

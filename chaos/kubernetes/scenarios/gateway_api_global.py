@@ -4,11 +4,12 @@ import json
 import re
 import subprocess
 
-from chart import APPLICATION, SYSTEM_NAMESPACE, apply_when_available, code_blocks, torii
-from clients import http_get
-from cluster import ENVOY
-from gateway_api import GATEWAY_API, download
-from zones import documented, run_script
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.chart import APPLICATION, SYSTEM_NAMESPACE, apply_when_available, torii
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.cluster import ENVOY
+from chaos.kubernetes.gateway_api import GATEWAY_API, download
+from chaos.kubernetes.zones import documented, run_script
 
 VM, MANIFEST = code_blocks("docs/tutorials/gateway-api-multi-cluster.md", "yaml")
 VM_ADDRESS = "127.0.0.1"

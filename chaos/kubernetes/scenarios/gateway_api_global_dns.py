@@ -2,9 +2,10 @@
 
 import re
 
-from chart import code_blocks, torii
-from global_gateway import serve_shop
-from scenarios.gateway_api_integrations import start_external_dns
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.chart import torii
+from chaos.kubernetes.global_gateway import serve_shop
+from chaos.kubernetes.scenarios.gateway_api_integrations import start_external_dns
 
 
 def run(zones):

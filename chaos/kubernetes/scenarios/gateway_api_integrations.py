@@ -6,8 +6,8 @@ import socket
 import ssl
 import subprocess
 
-from chart import code_blocks
-from gateway_api import GATEWAY_API, integrations, resource, run_after_quickstart
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.gateway_api import GATEWAY_API, integrations, resource, run_after_quickstart
 
 PAGE = "docs/guides/traffic/cert-manager-and-external-dns.md"
 HOST = "hello.example.com"

@@ -1,7 +1,7 @@
 """Gateways with long, dotted and ambiguous names become programmed, and each receives only its own traffic."""
 
-from clients import http_get
-from gateway_api import application, apply, delete_all, gateway, programmed_address, route
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, route
 
 # The first two differ only in a character that does not fit into a Service name. `shop` is also an application.
 BACKENDS = {"g" * 62 + "a": "shop", "g" * 62 + "b": "blog", "1.edge": "shop", "shop": "blog"}

@@ -2,10 +2,9 @@
 
 import json
 
-from chart import code_blocks
-from clients import http_get
-from cluster import REPO_ROOT
-from gateway_api import GATEWAY_API, run_after_quickstart
+from chaos.harness.files import REPO_ROOT, code_blocks
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.gateway_api import GATEWAY_API, run_after_quickstart
 
 PAGE = "docs/guides/traffic/kubernetes-production.md"
 EDGE = f"{GATEWAY_API}/namespaces/demo/gateways/edge"

@@ -1,7 +1,7 @@
 """A rolling restart of 20 pods without sidecars loses no request, and terminating pods serve if no others remain."""
 
-from clients import BackgroundTraffic, http_get
-from gateway_api import application, apply, delete_all, gateway, programmed_address, route
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, route
 
 
 def run(cluster):

@@ -1,8 +1,8 @@
 """The commands of the Gateway API quickstart work as printed."""
 
-from chart import code_blocks
-from gateway_api import download
-from registry import PUBLIC
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.gateway_api import download
+from chaos.kubernetes.registry import PUBLIC
 
 PAGE = "docs/tutorials/gateway-api.md"
 

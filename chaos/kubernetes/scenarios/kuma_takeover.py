@@ -4,10 +4,11 @@ import json
 import threading
 import time
 
-from chart import code_blocks, is_pod_ready, load_balancer_address, start_client
-from clients import curl, http_get
-from kuma import NAMESPACE
-from zones import run_script
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.chart import is_pod_ready, load_balancer_address, start_client
+from chaos.kubernetes.clients import curl, http_get
+from chaos.kubernetes.kuma import NAMESPACE
+from chaos.kubernetes.zones import run_script
 
 CHECK, REPLACE, MOVE, REMOVE_KUMA, GO_BACK = code_blocks("docs/guides/replace-a-kuma-zone-kubernetes.md", "sh")
 # These resolve to cluster IPs, and to each of Kuma's kinds of VIP.

@@ -1,9 +1,17 @@
 """Gateways and applications reach a service in another cluster through the zone ingress and egress."""
 
-from chart import APPLICATION, MESH, SYSTEM_NAMESPACE, gateway_address, is_rejected, start_client, torii
-from clients import curl, http_get
-from traefik import TRAEFIK, through_traefik
-from zones import leaders
+from chaos.kubernetes.chart import (
+    APPLICATION,
+    MESH,
+    SYSTEM_NAMESPACE,
+    gateway_address,
+    is_rejected,
+    start_client,
+    torii,
+)
+from chaos.kubernetes.clients import curl, http_get
+from chaos.kubernetes.traefik import TRAEFIK, through_traefik
+from chaos.kubernetes.zones import leaders
 
 NAMESPACE, _, SERVICE = APPLICATION
 

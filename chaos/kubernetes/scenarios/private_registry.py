@@ -1,7 +1,7 @@
 """The chart's pull Secrets, pull policy and resources reach gateways and sidecars, also under a CPU quota."""
 
-from chart import SYSTEM_NAMESPACE, install_standalone, uninstall_standalone
-from registry import PASSWORD, PRIVATE, USERNAME
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, install_standalone, uninstall_standalone
+from chaos.kubernetes.registry import PASSWORD, PRIVATE, USERNAME
 
 CPU_LIMITS = {"kuma-sidecar": "2", "kuma-init": "1"}
 

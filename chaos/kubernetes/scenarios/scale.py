@@ -1,9 +1,9 @@
 """Many instances become ready, route changes still propagate, and deleting the instances leaves nothing behind."""
 
-import observations
-from bulk_instances import BULK_INSTANCES_PATH, BULK_NAME, INSTANCE_COUNT, BulkInstances
-from chart import KUMA_API, ROUTE, gateway_address, torii
-from clients import http_get
+from chaos.kubernetes import observations
+from chaos.kubernetes.bulk_instances import BULK_INSTANCES_PATH, BULK_NAME, INSTANCE_COUNT, BulkInstances
+from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, torii
+from chaos.kubernetes.clients import http_get
 
 # Each instance owns one object in each of these collections, directly or through its Deployment or Service.
 DEPENDENT_PATHS = [

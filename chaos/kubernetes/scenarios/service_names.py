@@ -3,9 +3,9 @@
 import json
 import pathlib
 
-from chart import MESH, event_reasons, load_balancer_address, start_client
-from clients import curl, http_get
-from network import url_host
+from chaos.kubernetes.chart import MESH, event_reasons, load_balancer_address, start_client
+from chaos.kubernetes.clients import curl, http_get
+from chaos.kubernetes.network import url_host
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 PODS = ["web-0", "web-1"]

@@ -6,11 +6,11 @@ The control plane watches only their namespaces. This cluster's network does not
 import json
 import re
 
-from chart import KUMA_API, SYSTEM_NAMESPACE, code_blocks, is_pod_ready, torii
-from clients import BackgroundTraffic, http_get
-from cluster import REPO_ROOT
-from gateway_api import GATEWAY_API
-from registry import PUBLIC
+from chaos.harness.files import REPO_ROOT, code_blocks
+from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, is_pod_ready, torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import GATEWAY_API
+from chaos.kubernetes.registry import PUBLIC
 
 PAGE = "docs/guides/security/share-a-gateway.md"
 SHOP, BANK = "www.shop.example.com", "www.bank.example.com"

@@ -2,7 +2,7 @@
 
 import pathlib
 
-from chart import event_reasons, is_pod_ready
+from chaos.kubernetes.chart import event_reasons, is_pod_ready
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 

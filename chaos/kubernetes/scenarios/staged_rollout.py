@@ -1,10 +1,19 @@
 """A bad generation is rolled back and stays so through a zone failover. A corrected one completes."""
 
-from chart import KUMA_API, SYSTEM_NAMESPACE, event_reasons, gateway_address, is_pod_ready, torii
-from clients import BackgroundTraffic, http_get
-from gateway_api import GATEWAY_API, application, apply, gateway, gateway_path, programmed_address, resource, route
-from rollouts import ROLLED_OUT, apply_strategies, conditions, staged, summarize, wait_for
-from zones import PODS, leaders
+from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, event_reasons, gateway_address, is_pod_ready, torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import (
+    GATEWAY_API,
+    application,
+    apply,
+    gateway,
+    gateway_path,
+    programmed_address,
+    resource,
+    route,
+)
+from chaos.kubernetes.rollouts import ROLLED_OUT, apply_strategies, conditions, staged, summarize, wait_for
+from chaos.kubernetes.zones import PODS, leaders
 
 EDGE = {"name": "edge"}
 ROUTES = f"{GATEWAY_API}/namespaces/default/httproutes"

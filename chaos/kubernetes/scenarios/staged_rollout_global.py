@@ -1,9 +1,9 @@
 """Routes in the global's cluster are staged, and a zone forwards the Service that only the candidate uses."""
 
-from chart import KUMA_API, ROUTE, gateway_address, torii
-from clients import BackgroundTraffic, http_get
-from gateway_api import GATEWAY_API, application, apply, gateway, programmed_address, route
-from rollouts import EXPECTED, apply_strategies, conditions, staged, wait_for
+from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import GATEWAY_API, application, apply, gateway, programmed_address, route
+from chaos.kubernetes.rollouts import EXPECTED, apply_strategies, conditions, staged, wait_for
 
 WORLD = {"name": "world"}
 SHOP = f"{GATEWAY_API}/namespaces/default/httproutes/shop"

@@ -1,7 +1,8 @@
 """The guide's bad generation is rolled back, and its corrected one completes."""
 
-from chart import code_blocks, event_reasons
-from gateway_api import run_after_quickstart
+from chaos.harness.files import code_blocks
+from chaos.kubernetes.chart import event_reasons
+from chaos.kubernetes.gateway_api import run_after_quickstart
 
 
 def run(cluster):

@@ -1,7 +1,7 @@
 """After a standalone control plane loses its volume, running proxies trust its new CA without a restart."""
 
-from chart import KUMA_API, ROUTE, SYSTEM_NAMESPACE, gateway_address, torii
-from clients import http_get
+from chaos.kubernetes.chart import KUMA_API, ROUTE, SYSTEM_NAMESPACE, gateway_address, torii
+from chaos.kubernetes.clients import http_get
 
 POD = "torii-control-plane-0"
 

@@ -3,8 +3,8 @@
 import json
 import pathlib
 
-from chart import SYSTEM_NAMESPACE, gateway_address, generate_certificate
-from clients import http_get
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, gateway_address, generate_certificate
+from chaos.kubernetes.clients import http_get
 
 ECHO, SERVICE, *GATEWAY_TEMPLATES = pathlib.Path(__file__).with_suffix(".yaml").read_text().split("---\n")
 GATEWAY_NAMES = ["one", "two"]

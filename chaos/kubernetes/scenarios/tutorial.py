@@ -1,8 +1,9 @@
 """The commands of the Kubernetes tutorial work as printed, and so does installing images without a registry."""
 
-from chart import SYSTEM_NAMESPACE, code_blocks, remove_installation
-from cluster import ENVOY, REPO_ROOT
-from registry import PUBLIC
+from chaos.harness.files import REPO_ROOT, code_blocks
+from chaos.kubernetes.chart import SYSTEM_NAMESPACE, remove_installation
+from chaos.kubernetes.cluster import ENVOY
+from chaos.kubernetes.registry import PUBLIC
 
 # The tests already run as root. The private mount namespace gives the registry its name, and removes buildah's mounts.
 PRELUDE = """

@@ -10,8 +10,9 @@ import shutil
 import subprocess
 import threading
 
-import observations
-from chart import (
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes import observations
+from chaos.kubernetes.chart import (
     ROUTE,
     SYSTEM_NAMESPACE,
     gateway_address,
@@ -22,8 +23,7 @@ from chart import (
     start_gateway,
     torii,
 )
-from clients import BackgroundTraffic, http_get
-from cluster import REPO_ROOT
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 CHART_DIR = "deploy/helm/torii"
 # The first commit whose chart uses the current commands and flags. The CRDs, scripts and pod have changed since.

@@ -2,7 +2,7 @@
 
 import json
 
-from chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
+from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
 
 NODES = [f"torii-control-plane-{number}" for number in range(3)]
 MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"

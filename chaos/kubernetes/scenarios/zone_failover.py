@@ -1,9 +1,9 @@
 """A three-node global control plane and a zone with a standby keep serving through failovers."""
 
-from chart import APPLICATION, ROUTE, SYSTEM_NAMESPACE, gateway_address, is_pod_ready, torii
-from clients import BackgroundTraffic, http_get
-from pod import ExecError
-from zones import PODS, leaders
+from chaos.kubernetes.chart import APPLICATION, ROUTE, SYSTEM_NAMESPACE, gateway_address, is_pod_ready, torii
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.pod import ExecError
+from chaos.kubernetes.zones import PODS, leaders
 
 # A Dataplane without a Kubernetes object, so the zone cannot recreate it from the cluster.
 MANUAL_DATAPLANE = (

@@ -1,18 +1,20 @@
-#!/usr/bin/env python3
 """Measures Gateway API on a real cluster, with the method of howardjohn/gateway-api-bench and Traefik as the peer.
 
-    bench-gateway-api BIN_DIR REPORT
-
-BIN_DIR is the same as for `run`. The results are written to the JSON file REPORT. TORII_BENCH_SCALE=0.02 shrinks all
-counts and durations to try the benchmark, and TORII_BENCH_ONLY=propagation,scale selects measurements.
+Run it with `make bench-gateway-api`. The results are written to the JSON file in the first argument.
+TORII_BENCH_SCALE=0.02 shrinks all counts and durations to try the benchmark, and TORII_BENCH_ONLY=propagation,scale
+selects measurements.
 """
 
 import json
 import os
-import pathlib
 import sys
 
-sys.dont_write_bytecode = True
+from chaos.harness.files import write_results
+from chaos.kubernetes import gateway_api
+from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
+from chaos.kubernetes.gateway_bench import disruptions, propagation, reactions, scale
+from chaos.kubernetes.gateway_bench.setup import SCALE, Bench, audit_flags
+
 TARGETS = {
     "propagation_p50_ratio": 0.1,
     "propagation_growth": 1.5,
@@ -23,11 +25,6 @@ TARGETS = {
 
 
 def main():
-    import gateway_api
-    from cluster import Clusters, enter_namespaces, prepare
-    from gateway_bench import disruptions, propagation, reactions, scale
-    from gateway_bench.setup import SCALE, Bench, audit_flags
-
     # The last three use the routes of `scale` if it has run.
     measurements = {
         "propagation": propagation.measure_propagation,
@@ -40,14 +37,12 @@ def main():
         "reactions": reactions.measure_reactions,
     }
     selected = os.environ.get("TORII_BENCH_ONLY", ",".join(measurements)).split(",")
-    if len(sys.argv) != 3 or not set(selected) <= set(measurements):
+    if len(sys.argv) != 2 or not set(selected) <= set(measurements):
         sys.exit(f"{__doc__}\nThe measurements are: {', '.join(measurements)}")
-    bin_dir, report = sys.argv[1], pathlib.Path(sys.argv[2])
     gateway_api.download("crds")
-    prepare(bin_dir)
+    prepare()
     enter_namespaces()
     clusters, results = Clusters(), {"scale": SCALE}
-    report.parent.mkdir(parents=True, exist_ok=True)
     try:
         bench = Bench(gateway_api.install_with_gateway_api(clusters.start(audit_flags(clusters.dir))))
         for measure in (measure for name, measure in measurements.items() if name in selected):
@@ -57,7 +52,7 @@ def main():
             if failed := [count for key, count in results.items() if key.endswith("_failed_requests")]:
                 results["failed_requests"] = sum(failed)
             # Write the report after each measurement, so that a later failure does not lose it.
-            report.write_text(json.dumps(results, indent=2) + "\n")
+            write_results(sys.argv[1], results)
     except BaseException:
         print(f"the logs are in {clusters.save_logs('bench-gateway-api')}", file=sys.stderr)
         raise

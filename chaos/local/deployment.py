@@ -10,7 +10,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from clients import request
+from chaos.local.clients import request
 
 DIR = Path(os.environ["TORII_EDGE_DIR"])
 ZONES = {"east": "127.0.0.21", "west": "127.0.0.22"}

@@ -1,14 +1,13 @@
 """Writes the same gateway, routes and policies in each route API."""
 
 import base64
-import re
-from pathlib import Path
 
 import yaml
 
-import clients
-from clients import HOST
-from deployment import PROXIES
+from chaos.harness.files import code_blocks
+from chaos.local import clients
+from chaos.local.clients import HOST
+from chaos.local.deployment import PROXIES
 
 APIS = ["HTTPRoute", "HTTPRoute-wildcard", "MeshGatewayRoute", "MeshHTTPRoute"]
 GATEWAY_API = "gateway.networking.k8s.io/v1"
@@ -44,8 +43,7 @@ def certificate_secrets(name, certificate):
 
 def from_guide(page, block, **replacements):
     """Returns the documents of the YAML block with the index `block` in a security guide."""
-    text = (Path(__file__).parents[2] / "docs/guides/security" / page).read_text()
-    text = re.findall(r"(?s)```yaml\n(.*?)```", text)[block]
+    text = code_blocks(f"docs/guides/security/{page}", "yaml")[block]
     for old, new in replacements.items():
         assert old in text
         text = text.replace(old, new)

@@ -1,12 +1,10 @@
-#!/usr/bin/env python3
-"""Usage: chaos/bench/first-run TORII OUTPUT.json
+"""Measures a first start, prints the figures, and writes them to the file in the first argument.
 
 Puts HTTPS with a given certificate and a redirect from port 80 in front of one application, with Caddy, Traefik and Torii in
 turn. Measures the time from a start without state to the first response, and the anonymous memory of all processes when idle.
-Needs root and micromamba, and runs in its own network namespace.
+Run it with `make bench-first-run`. It needs root and micromamba.
 """
 
-import json
 import os
 import socket
 import ssl
@@ -17,9 +15,9 @@ import tempfile
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-TOOLS = ROOT / "target/tools/first-run"
-PACKAGES = ["caddy=2.11.2", "traefik=3.7.1"]
+from chaos.harness.files import REPO_ROOT, write_results
+
+TOOLS = REPO_ROOT / "target/tools/first-run"
 HOST, ROUNDS, IDLE_SECONDS = "shop.example.com", 5, 3
 
 CONFIGURATION = {
@@ -105,7 +103,6 @@ def measure(command):
 
 
 def main(torii, output):
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     request = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={HOST} -addext subjectAltName=DNS:{HOST}"
     subprocess.run(["openssl", *request.split(), "-keyout", "shop.key", "-out", "shop.crt"], check=True, capture_output=True)
     Path("torii").mkdir()
@@ -140,21 +137,14 @@ def main(torii, output):
         "products": products,
         "binary": torii,
     }
-    Path(output).parent.mkdir(parents=True, exist_ok=True)
-    Path(output).write_text(json.dumps(results, indent=2) + "\n")
-    print(Path(output).read_text())
+    write_results(output, results)
+    print(output.read_text())
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
-    paths = [os.path.abspath(path) for path in sys.argv[1:]]
-    if os.getpid() != 1:
-        if not (TOOLS / "bin/traefik").exists():
-            create = ["micromamba", "create", "--yes", "--quiet", "--prefix", TOOLS, "--override-channels", "--channel", "conda-forge"]
-            subprocess.run([*create, *PACKAGES], check=True)
-        # All processes end with the first one of their PID namespace.
-        os.execvp("unshare", ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", __file__, *paths])
+    output = Path(sys.argv[1]).absolute()
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
-        main(*paths)
+        main(os.environ["TORII_BINARY"], output)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Runs the unmodified conformance suite of Gateway API against the Helm chart on a real cluster.
 
-    run BIN_DIR [TEST...]
+    chaos/run BIN_DIR chaos/kubernetes/conformance/run.py [TEST...]
 
 BIN_DIR contains `torii` and `torii-kube`. Each TEST is the short name of a test. By default all tests run, and the
 suite's report must show that all of them passed except HTTPRouteRetry.
@@ -10,20 +9,18 @@ Requires root, apt, micromamba and Go. The report and all logs are saved in `tar
 TORII_CLUSTER_SHELL=1, a shell with `kubectl` opens before the cluster is removed.
 """
 
-import json
 import os
-import pathlib
 import re
 import shutil
 import subprocess
 import sys
 
-sys.dont_write_bytecode = True
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+import yaml
 
-from cluster import REPO_ROOT, Clusters, enter_namespaces, prepare
-from gateway_api import download, install_with_gateway_api
-from images import import_images
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
+from chaos.kubernetes.conformance.images import import_images
+from chaos.kubernetes.gateway_api import download, install_with_gateway_api
 
 # The core and extended tests that must pass. The profiles share tests, so these are 128 of 129 distinct ones. The other
 # one is HTTPRouteRetry, which needs a field that the standard CRD does not have.
@@ -79,14 +76,9 @@ def check_report(report):
                 yield f"{name}: expected {count} {level} tests to pass and none to fail or be skipped, got {result}"
 
 
-def read_report(cluster):
-    # kubectl converts the YAML, for which Python has no built-in parser.
-    return json.loads(cluster.kubectl(f"patch --local -f {REPORT} --type=merge --patch={{}} -o json").stdout)
-
-
 def main():
-    bin_dir, *tests = sys.argv[1:]
-    prepare(bin_dir)
+    tests = sys.argv[1:]
+    prepare()
     _, source, programs = map(download, ("crds", "source", "programs"))
     enter_namespaces()
     clusters = Clusters()
@@ -98,7 +90,7 @@ def main():
         if code:
             problems.append(f"the suite exited with {code}")
         if not tests and (not code or (cluster.dir / REPORT).exists()):
-            problems += check_report(read_report(cluster))
+            problems += check_report(yaml.safe_load((cluster.dir / REPORT).read_text()))
     finally:
         log_dir = clusters.save_logs("gateway-api")
         for report in clusters.dir.glob(f"*/{REPORT}"):

@@ -18,7 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from deployment import DIR
+from chaos.local.deployment import DIR
 
 # The protocol and the ports of each service.
 SERVICES = {

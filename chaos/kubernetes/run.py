@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Runs end-to-end tests of the images and the Helm chart on real Kubernetes clusters.
 
-    run BIN_DIR [SCENARIO...]
+    chaos/run BIN_DIR chaos/kubernetes/run.py [SCENARIO...]
 
 BIN_DIR contains `torii` and `torii-kube`. Each SCENARIO names a module in `scenarios/` or one of GROUPS, or is `main` for
 those of the suite kubernetes-main. By default all scenarios run, except those of the group `kuma`.
@@ -20,7 +19,14 @@ import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
+from chaos.kubernetes.chart import install_standalone
+from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
+from chaos.kubernetes.gateway_api import download, install_with_gateway_api, integrations
+from chaos.kubernetes.kuma import KumaZones
+from chaos.kubernetes.network import DualStackNetwork, Ipv6Network
+from chaos.kubernetes.scenarios.upgrade import install_previous_chart
+from chaos.kubernetes.zones import install_zone_with_standby, install_zones
+
 # Groups run in parallel, each on its own clusters, because they mostly wait for pods to drain or for timeouts to
 # expire. The scenarios of a group run in order, and each restores the state that it found. The `faults` and `scale`
 # clusters are IPv6-only. The `mesh` and `gateways` clusters and one zone are dual-stack, and the rest are IPv4-only.
@@ -59,13 +65,6 @@ MAIN = ["chart_values", "tutorial", "multizone", *GROUPS["mesh"]]
 
 def create_fixture(clusters, group, scenarios):
     """Returns the argument for the `run` function of each scenario in `group`."""
-    from chart import install_standalone
-    from gateway_api import install_with_gateway_api
-    from kuma import KumaZones
-    from network import DualStackNetwork, Ipv6Network
-    from scenarios.upgrade import install_previous_chart
-    from zones import install_zone_with_standby, install_zones
-
     if group == "failover":
         return install_zones(clusters, replicated=False, with_mesh_traffic=False)
     if group in ("zones", "global"):
@@ -91,7 +90,7 @@ def create_fixture(clusters, group, scenarios):
 def run_scenarios(scenarios, fixture):
     for name in scenarios:
         start, start_cpu = time.monotonic(), cpu_time()
-        module = importlib.import_module(f"scenarios.{name}")
+        module = importlib.import_module(f"chaos.kubernetes.scenarios.{name}")
         print(f"{name}: {module.__doc__.splitlines()[0]}", flush=True)
         module.run(fixture)
         print(f"{name}: ok, {time.monotonic() - start:.0f} s, {cpu_time() - start_cpu:.0f} s of CPU time", flush=True)
@@ -109,7 +108,7 @@ def cpu_time():
     return ticks / 100
 
 
-def run_in_parallel(bin_dir, groups):
+def run_in_parallel(groups):
     """Runs each group in a subprocess and prefixes its output. Exits with an error if any group fails."""
 
     def forward_output(group, output):
@@ -118,7 +117,7 @@ def run_in_parallel(bin_dir, groups):
 
     running = {}
     for group, scenarios in groups.items():
-        command = [sys.executable, __file__, bin_dir, *scenarios]
+        command = [sys.executable, "-m", __spec__.name, *scenarios]
         process = subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"
         )
@@ -135,7 +134,7 @@ def run_in_parallel(bin_dir, groups):
 
 
 def main():
-    bin_dir, *selected = sys.argv[1:]
+    selected = sys.argv[1:]
     selected = [scenario for name in selected for scenario in (MAIN if name == "main" else GROUPS.get(name, [name]))]
     available = [scenario for scenarios in GROUPS.values() for scenario in scenarios]
     unknown = set(selected) - set(available)
@@ -150,18 +149,14 @@ def main():
     }
     groups = {group: scenarios for group, scenarios in groups.items() if scenarios}
 
-    from cluster import Clusters, enter_namespaces, prepare
-
-    prepare(bin_dir)
+    prepare()
     if groups.keys() & {"ingress", "global", "failover", "tenants", "production", "rollouts"}:
-        from gateway_api import download, integrations
-
         # The namespaces have no network.
         download("crds")
         if {"gateway_api_integrations", "gateway_api_global_dns"} & set(selected):
             integrations()
     if len(groups) > 1:
-        run_in_parallel(bin_dir, groups)
+        run_in_parallel(groups)
         print(f"{len(selected)} passed, 0 failed")
         return
 

@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from deployment import DIR
+from chaos.local.deployment import DIR
 
 REQUESTS = 300
 VGDB_PREFIX = f"--vgdb-prefix={DIR}/vgdb"

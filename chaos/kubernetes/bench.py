@@ -1,9 +1,6 @@
-#!/usr/bin/env python3
 """Measures route propagation through kubectl, gateway instance startup, and the idle cost of 1,000 instances.
 
-    bench BIN_DIR REPORT
-
-BIN_DIR is the same as for `run`. The results are written to the JSON file REPORT.
+Run it with `make bench-kubernetes`. The results are written to the JSON file in the first argument.
 """
 
 import concurrent.futures
@@ -11,7 +8,6 @@ import ctypes
 import datetime
 import http.client
 import json
-import pathlib
 import socket
 import ssl
 import statistics
@@ -19,7 +15,12 @@ import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
+from chaos.harness.files import write_results
+from chaos.kubernetes.bulk_instances import INSTANCE_COUNT, BulkInstances, create_instance
+from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, install_standalone
+from chaos.kubernetes.clients import http_get
+from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
+
 ROUTE_CHANGES, INSTANCE_STARTS, IDLE_SECONDS = 30, 5, 60
 # Delay before a write, so that the previous change can settle. kubectl takes about as long to start.
 SETTLE_SECONDS = 0.3
@@ -41,11 +42,8 @@ CLONE_NEWNET = 0x40000000
 
 
 def main():
-    from chart import install_standalone
-    from cluster import Clusters, enter_namespaces, prepare
-
-    bin_dir, report = sys.argv[1:]
-    prepare(bin_dir)
+    (report,) = sys.argv[1:]
+    prepare()
     enter_namespaces()
     clusters = Clusters()
     (clusters.dir / "audit.yaml").write_text(AUDIT_POLICY)
@@ -59,12 +57,7 @@ def main():
         results = measure(cluster)
         print(json.dumps(results, indent=2), flush=True)
         all_results |= results
-        write_report(pathlib.Path(report), all_results)
-
-
-def write_report(report, results):
-    report.parent.mkdir(parents=True, exist_ok=True)
-    report.write_text(json.dumps(results, indent=2) + "\n")
+        write_results(report, all_results)
 
 
 def wait_for_success(address, path):
@@ -91,9 +84,6 @@ def wait_for_success(address, path):
 
 def measure_route_changes(cluster):
     """Measures the same route change through kubectl, the Kubernetes API and Torii's REST API, interleaved."""
-    from chart import ROUTE, gateway_address
-    from clients import http_get
-
     address, rest, writer = gateway_address(cluster), RestClient(cluster), concurrent.futures.ThreadPoolExecutor(1)
     assert http_get(address, "/kubectl-0") == "404", "expected 404 before the route is created"
     client_times, store_times, via_kubectl, via_kube_api, via_rest = [], [], [], [], []
@@ -170,8 +160,6 @@ class RestClient:
     """A client for the global control plane's REST API, which is reachable only inside its pod."""
 
     def __init__(self, cluster):
-        from chart import SYSTEM_NAMESPACE
-
         pod = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
         self.pod_pid = pod.sandbox_pid()
         container = pod.container("global")
@@ -218,8 +206,6 @@ class RestClient:
 
 def measure_instance_startup(cluster):
     """Compares the startup time of a new MeshGatewayInstance with that of an equivalent bare pod."""
-    from bulk_instances import create_instance
-
     api, namespace = cluster.api, "/api/v1/namespaces/default"
     template = api.get("/apis/apps/v1/namespaces/default/deployments/edge-gateway")["spec"]["template"]
     instance_times, pod_times = [], []
@@ -261,9 +247,6 @@ def measure_instance_startup(cluster):
 
 def measure_idle_cost(cluster):
     """Measures the control plane's API request rate and memory with 1,000 idle instances."""
-    from bulk_instances import INSTANCE_COUNT, BulkInstances
-    from chart import SYSTEM_NAMESPACE
-
     instances, start = BulkInstances(cluster), time.monotonic()
     timed_out = lambda: time.monotonic() - start > SCALE_UP_TIMEOUT_SECONDS
     while instances.created < INSTANCE_COUNT and not timed_out():

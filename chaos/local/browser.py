@@ -8,7 +8,7 @@ import shutil
 from cryptography.hazmat.primitives import serialization
 from playwright.sync_api import sync_playwright
 
-from deployment import DIR
+from chaos.local.deployment import DIR
 
 
 @contextlib.contextmanager

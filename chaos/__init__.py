@@ -1,0 +1,1 @@
+"""The tests and benchmarks that are written in Python. `chaos/run` starts them."""

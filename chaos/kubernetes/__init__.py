@@ -1,0 +1,1 @@
+"""Real Kubernetes clusters, and the tests and benchmarks that run on them."""
