@@ -16,6 +16,7 @@ import time
 from pathlib import Path
 
 from chaos.harness.files import REPO_ROOT, write_results
+from chaos.harness.wait import wait_until
 
 TOOLS = REPO_ROOT / "target/tools/first-run"
 HOST, ROUNDS, IDLE_SECONDS = "shop.example.com", 5, 3
@@ -69,17 +70,19 @@ spec:
 
 
 def first_response(process):
-    context, deadline = ssl.create_default_context(cafile="shop.crt"), time.monotonic() + 60
-    while time.monotonic() < deadline and process.poll() is None:
-        try:
-            with context.wrap_socket(socket.create_connection(("127.0.0.1", 443), 5), server_hostname=HOST) as connection:
-                connection.sendall(f"GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
-                if connection.recv(4096).startswith(b"HTTP/1.1 200"):
-                    return
-        except OSError:
-            pass
-        time.sleep(0.005)
-    sys.exit(f"{process.args} did not respond:\n{Path('log').read_text()}")
+    context = ssl.create_default_context(cafile="shop.crt")
+
+    def responds():
+        if process.poll() is not None:
+            sys.exit(f"{process.args} exited:\n{Path('log').read_text()}")
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", 443), 5), server_hostname=HOST) as connection:
+            connection.sendall(f"GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
+            return connection.recv(4096).startswith(b"HTTP/1.1 200")
+
+    try:
+        wait_until(responds, interval=0.005)
+    except AssertionError:
+        sys.exit(f"{process.args} did not respond:\n{Path('log').read_text()}")
 
 
 def anonymous_kib(pid):

@@ -14,10 +14,11 @@ import time
 import yaml
 
 from chaos.edge.test_changes import change_each_policy
+from chaos.harness.clients import Connection
 from chaos.harness.files import write_results
+from chaos.harness.wait import wait_until
 from chaos.local import services
-from chaos.local.clients import Connection
-from chaos.local.deployment import DIR, ZONES, Deployment, clear_directory, wait_until
+from chaos.local.deployment import DIR, ZONES, Deployment, clear_directory
 from chaos.local.instructions import instructions_per_request, start_counted_proxy
 from chaos.local.resources import Site, policy
 from chaos.local.services import SERVICES
@@ -80,9 +81,7 @@ def time_route_changes(site, issuer):
             started = time.perf_counter()
             written = api.send(url, {**authorization, "content-type": "application/json"}, "PUT", json.dumps(route))
             assert written.status in (200, 201), written
-            while client.send(path, token).status != 200:
-                assert time.perf_counter() < started + 60
-                time.sleep(0.001)
+            wait_until(lambda: client.send(path, token).status == 200, interval=0.001, errors=())
             times[has_policy].append(time.perf_counter() - started)
             time.sleep(0.2)
     site.deployment.torii("delete", "-f", "-", documents=[jwt, site.route("changing")])

@@ -4,10 +4,11 @@ import itertools
 
 import pytest
 
+from chaos.harness.clients import request
+from chaos.harness.wait import wait_until
 from chaos.local import services
 from chaos.local.browser import open_page
-from chaos.local.clients import request
-from chaos.local.deployment import PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
+from chaos.local.deployment import PROXIES, ZONES, Deployment, Process, clear_directory
 from chaos.local.resources import APIS, Site, certificate_secrets
 from chaos.local.services import SERVICES, Certificate
 

@@ -7,8 +7,9 @@ import time
 import bcrypt
 import pytest
 
-from chaos.local.clients import Connection, request
-from chaos.local.deployment import DIR, proxy_name, wait_until
+from chaos.harness.clients import Connection, request
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import DIR, proxy_name
 from chaos.local.resources import Site, ca_bundle, from_guide, policy, secret
 
 CLIENT_SECRET = "a secret+with/symbols"

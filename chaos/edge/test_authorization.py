@@ -5,9 +5,11 @@ import time
 
 import pytest
 
+from chaos.edge.http3 import http3_status
 from chaos.edge.test_authentication import CLIENT_SECRET, check_tokens
-from chaos.local.clients import HOST, http3_status, open_socket, request
-from chaos.local.deployment import Process, wait_until
+from chaos.harness.clients import HOST, open_socket, request
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import Process
 from chaos.local.resources import GATEWAY_API, Site, backend, ca_bundle, from_guide, kubernetes, policy
 from chaos.local.services import SERVICES, AuthorizationServer, Certificate
 

@@ -11,8 +11,9 @@ import time
 import pytest
 from cryptography import x509
 
-from chaos.local.clients import HOST, open_socket
-from chaos.local.deployment import Process, wait_until
+from chaos.harness.clients import HOST, open_socket
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import Process
 from chaos.local.resources import Site, ca_bundle, from_guide, policy
 
 DIRECTORY = "https://localhost:14000/dir"

@@ -10,7 +10,7 @@ import bcrypt
 
 from chaos.edge.test_authentication import CLIENT_SECRET
 from chaos.edge.test_traffic import HTML, open_websocket
-from chaos.local.clients import HOST, Connection
+from chaos.harness.clients import HOST, Connection
 from chaos.local.deployment import DRAIN_SECONDS
 from chaos.local.resources import backend, ca_bundle, policy, secret
 

@@ -8,8 +8,8 @@ import zlib
 import grpc
 import websockets.sync.client
 
-from chaos.local.clients import HOST, Connection, open_socket, request
-from chaos.local.deployment import wait_until
+from chaos.harness.clients import HOST, Connection, open_socket, request
+from chaos.harness.wait import wait_until
 from chaos.local.resources import GATEWAY_API, backend, kubernetes, policy
 from chaos.local.services import PAGE, SERVICES, Server
 

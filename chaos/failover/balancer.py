@@ -5,9 +5,10 @@ import socket
 import subprocess
 from pathlib import Path
 
+from chaos.harness.clients import HOST
 from chaos.harness.files import REPO_ROOT
-from chaos.local.clients import HOST
-from chaos.local.deployment import DIR, Process, wait_until
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import DIR, Process
 
 EXAMPLE = REPO_ROOT / "deploy/examples/global-traffic/dns"
 # The interval of PowerDNS's probes plus the TTL of the record.

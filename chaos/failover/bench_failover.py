@@ -12,9 +12,9 @@ import time
 from chaos.failover import balancer
 from chaos.failover.scenarios import drain_under_clients, scale_under_load
 from chaos.failover.shop import GATEWAYS, Load, Shop, get, health, health_of_zones, responder
+from chaos.harness.clients import Connection, request
 from chaos.harness.files import write_results
-from chaos.local.clients import Connection, request
-from chaos.local.deployment import wait_until
+from chaos.harness.wait import wait_until
 from chaos.local.instructions import instructions_per_request, start_counted_proxy
 
 ROUNDS = int(os.environ.get("TORII_BENCH_ROUNDS", 3))

@@ -4,7 +4,7 @@ import pytest
 
 from chaos.failover import balancer
 from chaos.failover.shop import GATEWAYS, Shop, health_of_zones
-from chaos.local.deployment import wait_until
+from chaos.harness.wait import wait_until
 
 
 @pytest.fixture(scope="session")

@@ -7,9 +7,9 @@ import random
 
 from chaos.failover import balancer
 from chaos.failover.shop import GATEWAYS, ZONES, Load, get, is_alive, open_websocket, responder, zone_of_port
+from chaos.harness.clients import HOST, Response, request
+from chaos.harness.wait import wait_until
 from chaos.local.browser import open_page
-from chaos.local.clients import HOST, Response, request
-from chaos.local.deployment import wait_until
 
 CLIENT = "127.0.0.99"
 POLL = """() => {

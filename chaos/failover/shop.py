@@ -14,9 +14,10 @@ import time
 
 import websockets.sync.client
 
+from chaos.harness.clients import HOST, open_socket, request
+from chaos.harness.wait import wait_until
 from chaos.local import services
-from chaos.local.clients import HOST, open_socket, request
-from chaos.local.deployment import Deployment, clear_directory, proxy_name, wait_until
+from chaos.local.deployment import Deployment, clear_directory, proxy_name
 from chaos.local.resources import Site, certificate_secrets, policy
 from chaos.local.services import Certificate
 

@@ -6,7 +6,8 @@ import shutil
 
 from chaos.failover.scenarios import drain_under_clients
 from chaos.failover.shop import BLOG, GATEWAYS, Load, get, health, health_of_zones, responder
-from chaos.local.deployment import DIR, proxy_name, wait_until
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import DIR, proxy_name
 
 
 def test_06_drain_moves_chromium_and_a_keep_alive_client(shop):

@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives import serialization
 
 from chaos.failover.scenarios import CLIENT, scale_under_load
 from chaos.failover.shop import FAILOVER_PORT, GATEWAYS, SOCKET_PORT, ZONES, Load, get, health, is_alive, open_websocket, responder
-from chaos.local.clients import HOST
-from chaos.local.deployment import wait_until
+from chaos.harness.clients import HOST
+from chaos.harness.wait import wait_until
 from chaos.local.resources import policy
 from chaos.local.services import Certificate, start_grpc_server
 

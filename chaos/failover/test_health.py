@@ -6,8 +6,8 @@ import time
 from chaos.failover import balancer
 from chaos.failover.scenarios import resolve_and_get
 from chaos.failover.shop import BLOG, GATEWAYS, HEALTH_PATH, ZONES, Load, get, health, health_of_zones, is_alive, open_websocket, responder
+from chaos.harness.wait import wait_until
 from chaos.local import services
-from chaos.local.deployment import wait_until
 from chaos.local.resources import policy
 
 CUT_SECONDS = 60 * float(os.environ.get("TORII_FAILOVER_MINUTES", 10))

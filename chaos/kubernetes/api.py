@@ -6,7 +6,7 @@ import ssl
 import threading
 import time
 
-from chaos.kubernetes import observations
+from chaos.harness import observations
 
 
 class ApiError(Exception):

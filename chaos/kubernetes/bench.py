@@ -16,10 +16,11 @@ import threading
 import time
 
 from chaos.harness.files import write_results
+from chaos.harness.wait import wait_until
 from chaos.kubernetes.bulk_instances import INSTANCE_COUNT, BulkInstances, create_instance
 from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, install_standalone
 from chaos.kubernetes.clients import http_get
-from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
+from chaos.kubernetes.cluster import WAIT_TIMEOUT_SECONDS, Clusters, enter_namespaces, prepare
 
 ROUTE_CHANGES, INSTANCE_STARTS, IDLE_SECONDS = 30, 5, 60
 # Delay before a write, so that the previous change can settle. kubectl takes about as long to start.
@@ -233,8 +234,7 @@ def measure_instance_startup(cluster):
         name = f"new-{number}"
         start = time.monotonic()
         create_instance(api, "default", name, "edge-gateway")
-        while not (service := api.get(f"{namespace}/services/{name}")):
-            time.sleep(0.005)
+        service = wait_until(lambda: api.get(f"{namespace}/services/{name}"), WAIT_TIMEOUT_SECONDS, 0.005)
         instance_times.append(wait_for_success(service["spec"]["clusterIP"], "/") - start)
         api.request("DELETE", f"/apis/kuma.io/v1alpha1/namespaces/default/meshgatewayinstances/{name}")
     instance, pod = statistics.median(instance_times), statistics.median(pod_times)

@@ -3,8 +3,8 @@
 import json
 import pathlib
 
+from chaos.harness import observations
 from chaos.harness.files import REPO_ROOT
-from chaos.kubernetes import observations
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.registry import PUBLIC
 

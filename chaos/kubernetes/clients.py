@@ -3,14 +3,9 @@
 import http.client
 import threading
 import time
-import urllib.error
-import urllib.request
 
-from chaos.kubernetes import observations
-from chaos.kubernetes.network import url_host
-
-# Ignores the host's HTTP proxy.
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+from chaos.harness import observations
+from chaos.harness.clients import request
 
 
 @observations.recorded
@@ -19,13 +14,13 @@ def http_get(address, path="/", timeout=5, port=8080, host="foo.example.com", bo
 
     With a `body`, the request is a POST.
     """
-    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", body, headers={"Host": host})
+    method = "POST" if body else "GET"
+    headers = {"Connection": "close"}
     try:
-        return OPENER.open(request, timeout=timeout).read().decode().strip()
-    except urllib.error.HTTPError as error:
-        return str(error.code)
+        response = request(address, path, headers, method, body, host=host, port=port, source=None, timeout=timeout)
     except (OSError, http.client.HTTPException) as error:
         return f"no response: {error}"
+    return response.body.decode().strip() if 200 <= response.status < 300 else str(response.status)
 
 
 @observations.recorded

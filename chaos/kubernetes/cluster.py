@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import inspect
 import os
 import pathlib
 import shutil
@@ -10,8 +9,10 @@ import subprocess
 import sys
 import time
 
+from chaos.harness import observations
 from chaos.harness.files import REPO_ROOT
-from chaos.kubernetes import observations, registry
+from chaos.harness.wait import wait_until
+from chaos.kubernetes import registry
 from chaos.kubernetes.api import ApiClient, ApiError
 from chaos.kubernetes.cloud import Cloud
 from chaos.kubernetes.network import Ipv4Network, start_router, url_host
@@ -221,32 +222,18 @@ class Cluster:
         return None, None, None
 
     def wait_until(self, description, predicate, interval=0.3, quiet=False):
-        """Polls `predicate` until it is true. On timeout, raises `AssertionError`."""
+        """Calls the shared `wait_until` with the limits of a cluster, and prints how long it took."""
         start = time.monotonic()
-        while True:
-            observations.clear()
-            try:
-                if predicate():
-                    break
-                last_result = "false"
-            except (OSError, ApiError, ExecError, LookupError, TypeError) as error:
-                # The API server or the control plane may be down, or an object may not exist yet.
-                last_result = f"{type(error).__name__}: {error}"
-            if time.monotonic() - start > WAIT_TIMEOUT_SECONDS:
-                observed = observations.format_lines()
-                source = inspect.getsource(predicate).strip()
-                raise AssertionError(
-                    "\n".join(
-                        [
-                            f"timed out after {WAIT_TIMEOUT_SECONDS} s waiting until {description}",
-                            f"  expected: {source}",
-                            f"  last result: {last_result}",
-                            *observed,
-                        ]
-                    )
-                )
+        wait_until(
+            predicate,
+            WAIT_TIMEOUT_SECONDS,
+            interval or 0.001,
             # Slow checks, such as `kubectl exec`, must leave CPU time for what they are waiting for.
-            time.sleep(max(interval, min((time.monotonic() - start) / 10, 2)) if interval else 0.001)
+            max_interval=2 if interval else 0,
+            # The API server or the control plane may be down, or an object may not exist yet.
+            errors=(OSError, ApiError, ExecError, LookupError, TypeError),
+            description=description,
+        )
         if not quiet:
             print(f"  {description}: {time.monotonic() - start:.1f} s", flush=True)
 

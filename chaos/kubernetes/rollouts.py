@@ -2,7 +2,7 @@
 
 import json
 
-from chaos.kubernetes import observations
+from chaos.harness import observations
 from chaos.kubernetes.chart import SYSTEM_NAMESPACE
 
 ROLLED_OUT = "torii.io/RolledOut"

@@ -7,10 +7,10 @@ import os
 import shutil
 import signal
 import subprocess
-import time
 from pathlib import Path
 
-from chaos.local.clients import request
+from chaos.harness.clients import request
+from chaos.harness.wait import wait_until
 
 DIR = Path(os.environ["TORII_EDGE_DIR"])
 ZONES = {"east": "127.0.0.21", "west": "127.0.0.22"}
@@ -20,20 +20,6 @@ PROXIES = {
     "mesh": ({"kuma.io/service": "edge"}, 41),
 }
 DRAIN_SECONDS = 1
-
-
-def wait_until(check, seconds=60, interval=0.05):
-    """Calls `check` until it returns something true, and returns that. It may fail with an OSError or an assertion."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            result = check()
-            assert result, f"timed out after {seconds} s: the last result was {result!r}"
-            return result
-        except (OSError, AssertionError):
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(interval)
 
 
 def clear_directory():

@@ -4,9 +4,9 @@ import base64
 
 import yaml
 
+from chaos.harness import clients
+from chaos.harness.clients import HOST
 from chaos.harness.files import code_blocks
-from chaos.local import clients
-from chaos.local.clients import HOST
 from chaos.local.deployment import PROXIES
 
 APIS = ["HTTPRoute", "HTTPRoute-wildcard", "MeshGatewayRoute", "MeshHTTPRoute"]

@@ -15,10 +15,11 @@ import sys
 import time
 from pathlib import Path
 
+from chaos.harness.clients import Connection
 from chaos.harness.files import write_results
+from chaos.harness.wait import wait_until
 from chaos.local import services
-from chaos.local.clients import Connection
-from chaos.local.deployment import ZONES, Deployment, clear_directory, wait_until
+from chaos.local.deployment import ZONES, Deployment, clear_directory
 from chaos.local.instructions import instructions_per_request, start_counted_proxy
 from chaos.local.resources import Site
 from chaos.local.services import SERVICES

@@ -4,8 +4,9 @@ import functools
 import itertools
 import json
 
-from chaos.local.clients import Connection
-from chaos.local.deployment import PROXIES, ZONES, Deployment, clear_directory, proxy_name, wait_until
+from chaos.harness.clients import Connection
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import PROXIES, ZONES, Deployment, clear_directory, proxy_name
 from chaos.local.resources import Site
 from chaos.rollout.traffic import Backend, Traffic
 

@@ -6,8 +6,8 @@ import json
 import pytest
 import websockets.sync.client
 
+from chaos.harness.clients import HOST, open_socket, request
 from chaos.local import services
-from chaos.local.clients import HOST, open_socket, request
 from chaos.local.deployment import ZONES, proxy_name
 from chaos.local.resources import certificate_secrets, policy
 from chaos.local.services import SERVICES, Certificate

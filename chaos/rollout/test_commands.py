@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from chaos.local.clients import HOST
+from chaos.harness.clients import HOST
 from chaos.local.resources import secret
 from chaos.rollout.replicas import APIS, NUMBERS, PAUSE, Rollout, stage, wait
 

@@ -9,8 +9,8 @@ import time
 
 import grpc
 
-from chaos.local.clients import HOST
-from chaos.local.deployment import wait_until
+from chaos.harness.clients import HOST
+from chaos.harness.wait import wait_until
 
 LOOP = asyncio.new_event_loop()
 threading.Thread(target=LOOP.run_forever, daemon=True).start()

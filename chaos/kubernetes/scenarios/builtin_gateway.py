@@ -5,7 +5,7 @@ import pathlib
 import socket
 import ssl
 
-from chaos.kubernetes import observations
+from chaos.harness import observations
 from chaos.kubernetes.chart import (
     GATEWAY,
     KUMA_API,

@@ -1,6 +1,6 @@
 """Many instances become ready, route changes still propagate, and deleting the instances leaves nothing behind."""
 
-from chaos.kubernetes import observations
+from chaos.harness import observations
 from chaos.kubernetes.bulk_instances import BULK_INSTANCES_PATH, BULK_NAME, INSTANCE_COUNT, BulkInstances
 from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, torii
 from chaos.kubernetes.clients import http_get

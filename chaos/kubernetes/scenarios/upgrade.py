@@ -10,8 +10,8 @@ import shutil
 import subprocess
 import threading
 
+from chaos.harness import observations
 from chaos.harness.files import REPO_ROOT
-from chaos.kubernetes import observations
 from chaos.kubernetes.chart import (
     ROUTE,
     SYSTEM_NAMESPACE,
