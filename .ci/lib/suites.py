@@ -6,8 +6,7 @@ After a change, run `.ci/suites docs`.
 
 from .suite import Suite
 
-CLUSTER = ("a cluster host",)
-CLUSTER_AND_GO = (*CLUSTER, "Go")
+CLUSTER = ("a cluster host", "Go")
 EDGE = ("root", "chromium", "Go", "micromamba", "npm")
 FAULTS = ("root", "iptables", "libfaketime")
 
@@ -41,7 +40,7 @@ END_TO_END_TESTS = "(binary(e2e) & not test(/^(docs::guides|scale)::/))"
 RUN_PYTHON = 'chaos/run "${BIN_DIR:-$OUT/debug}"'
 BUILD_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD; }'
 RUN_ON_CLUSTERS = f'{{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }} && {RUN_PYTHON}'
-RUN_SCENARIOS = f"{RUN_ON_CLUSTERS} chaos/kubernetes/run.py"
+RUN_SCENARIOS = f"{RUN_ON_CLUSTERS} chaos/kubernetes --capture=no --scenarios"
 RUN_EDGE = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_EDGE_MINUTES="$MINUTES"}} ${{SEED:+TORII_EDGE_SEED="$SEED"}} {RUN_PYTHON} chaos/edge -k'
 RUN_ROLLOUTS = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/rollout -k'
 RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
@@ -55,8 +54,8 @@ OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
 
 
 def scenarios(name, groups, subject, inputs="", seconds=480, needs=CLUSTER, lane=CLUSTER_LANE, **options):
-    """Returns a suite of Kubernetes scenarios, which `chaos/kubernetes/run.py` selects by `groups`."""
-    command = f"{RUN_SCENARIOS} {groups}"
+    """Returns a suite of the Kubernetes scenarios that `groups` names."""
+    command = f"{RUN_SCENARIOS}='{groups}'"
     inputs = f"{KUBERNETES} {inputs}"
     return Suite(f"kubernetes-{name}", f"on real clusters: {subject}", command, inputs, seconds, needs, lane=lane, **options)
 
@@ -197,7 +196,7 @@ SUITES = [
         f'{{ [ -n "$BIN_DIR$TESTS" ] || {RUN_MANIFESTS}; }} && {RUN_ON_CLUSTERS} chaos/kubernetes/conformance/run.py $TESTS',
         inputs=f"{KUBERNETES} zone/gateway-api/src zone/translate/src/gateway_api* common/resource/src/gateway_api*",
         seconds=450,
-        needs=CLUSTER_AND_GO,
+        needs=CLUSTER,
         lane=CLUSTER_LANE,
     ),
     Suite(
@@ -356,13 +355,12 @@ SUITES = [
     ),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
-    scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API, needs=CLUSTER_AND_GO),
+    scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),
     scenarios(
         "tenants",
         "tenants",
         "a shared Gateway, and the guide to rollouts",
         f"{GATEWAY_API} docs/guides/security/share-a-gateway.md docs/guides/operations/kubernetes-rollouts.md",
-        needs=CLUSTER_AND_GO,
     ),
     # It is exclusive because it runs two groups of three clusters at once.
     scenarios(
@@ -370,12 +368,11 @@ SUITES = [
         "zones global",
         "several zones, and Gateways of the global control plane",
         "global/src/gateway_api* zone/src/failover* docs/install/kubernetes.md docs/tutorials/gateway-api-multi-cluster.md",
-        needs=CLUSTER_AND_GO,
         lane="",
     ),
     scenarios("volumes", "install volumes", "installation, and the loss of volumes", "global/src/members* global/src/init*"),
-    scenarios("failover", "gateway_api_failover", "failover between zones", FAILOVER, needs=CLUSTER_AND_GO),
-    scenarios("rollouts", "rollouts", "staged rollouts", ROLLOUTS, needs=CLUSTER_AND_GO),
+    scenarios("failover", "gateway_api_failover", "failover between zones", FAILOVER),
+    scenarios("rollouts", "rollouts", "staged rollouts", ROLLOUTS),
     scenarios("scale", "scale", "many gateway instances (TORII_INSTANCES=n)", seconds=240, lane="", short="TORII_INSTANCES=250"),
     Suite(
         "gateway-api-scale",
@@ -420,7 +417,6 @@ SUITES = [
         f"{GATEWAY_API} docs/guides/traffic/kubernetes-production.md docs/guides/traffic/cert-manager-and-external-dns.md "
         "docs/guides/traffic/global-traffic.md",
         seconds=1200,
-        needs=CLUSTER_AND_GO,
         lane="",
         not_in_ci="first builds cert-manager and external-dns",
     ),
@@ -495,8 +491,8 @@ SELECTIONS = [
     Suite(
         "kubernetes",
         "all scenarios on real clusters, except Kuma's (SCENARIOS='a b' selects scenarios or groups; BIN_DIR=directory)",
-        f"{RUN_SCENARIOS} $SCENARIOS",
-        needs=CLUSTER_AND_GO,
+        f'{RUN_SCENARIOS}="$SCENARIOS"',
+        needs=CLUSTER,
     ),
     Suite(
         "rollout",

@@ -45,9 +45,14 @@ def prepare():
     print(f"the programs and images are ready: {time.monotonic() - start:.0f} s", flush=True)
 
 
+def is_isolated():
+    """Returns whether this process runs in `isolate`."""
+    return "TORII_CLUSTER_DIR" in os.environ
+
+
 def enter_namespaces():
     """Replaces this process with the same command in `isolate`. Returns only in that command."""
-    if "TORII_CLUSTER_DIR" not in os.environ:
+    if not is_isolated():
         os.execv(TEST_DIR / "isolate", [TEST_DIR / "isolate", sys.executable, *sys.orig_argv[1:]])
 
 
@@ -79,6 +84,11 @@ class Clusters:
                 with contextlib.suppress(FileNotFoundError):
                     shutil.copy(log, destination)
         return log_dir
+
+    def open_shell_if_requested(self):
+        """With TORII_CLUSTER_SHELL, runs a shell with `kubectl` for the first cluster."""
+        if os.environ.get("TORII_CLUSTER_SHELL") and self.running:
+            subprocess.run(["bash"], env=self.running[0].env)
 
 
 class Cluster:

@@ -14,7 +14,7 @@ GATEWAY_API = "/apis/gateway.networking.k8s.io/v1"
 
 
 def download(part):
-    """Returns the directory from `install-gateway-api PART`. The first call must precede `enter_namespaces`."""
+    """Returns the directory from `install-gateway-api PART`. The first call must be outside of `isolate`."""
     variable = f"TORII_GATEWAY_API_{part.upper()}"
     if variable not in os.environ:
         os.environ[variable] = subprocess.check_output([TEST_DIR / "install-gateway-api", part], text=True).strip()
@@ -22,7 +22,7 @@ def download(part):
 
 
 def integrations():
-    """Returns the directory from `install-integrations`. The first call must precede `enter_namespaces`."""
+    """Returns the directory from `install-integrations`. The first call must be outside of `isolate`."""
     if "TORII_INTEGRATIONS" not in os.environ:
         os.environ["TORII_INTEGRATIONS"] = subprocess.check_output([TEST_DIR / "install-integrations"], text=True).strip()
     return pathlib.Path(os.environ["TORII_INTEGRATIONS"])

@@ -9,7 +9,6 @@ Requires root, apt, micromamba and Go. The report and all logs are saved in `tar
 TORII_CLUSTER_SHELL=1, a shell with `kubectl` opens before the cluster is removed.
 """
 
-import os
 import re
 import shutil
 import subprocess
@@ -96,8 +95,7 @@ def main():
         for report in clusters.dir.glob(f"*/{REPORT}"):
             shutil.copyfile(report, log_dir / REPORT)
         print(f"logs saved to {log_dir}", flush=True)
-        if os.environ.get("TORII_CLUSTER_SHELL") and clusters.running:
-            subprocess.run(["bash"], env=clusters.running[0].env)
+        clusters.open_shell_if_requested()
     if problems:
         cluster.print_diagnostics()
         sys.exit("\n".join(f"FAILED: {problem}" for problem in problems))

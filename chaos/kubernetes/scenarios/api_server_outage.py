@@ -2,13 +2,16 @@
 
 import time
 
+import pytest
+
 from chaos.kubernetes.chart import ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 OUTAGE_SECONDS = 60
 
 
-def run(cluster):
+@pytest.mark.group("faults", order=2)
+def test_api_server_outage(cluster):
     address = gateway_address(cluster)
     control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
     route = ROUTE.replace("edge-gateway-route", "after-outage").replace("value: /", "value: /after-outage")

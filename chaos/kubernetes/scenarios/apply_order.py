@@ -2,13 +2,16 @@
 
 import random
 
+import pytest
+
 from chaos.kubernetes.chart import KUMA_API, OBJECTS, gateway_address, torii
 from chaos.kubernetes.clients import http_get
 
 ROUNDS = 2
 
 
-def run(cluster):
+@pytest.mark.group("faults", order=3)
+def test_apply_order(cluster):
     seed = random.randrange(10**6)
     print(f"  random seed: {seed}", flush=True)
     rng = random.Random(seed)

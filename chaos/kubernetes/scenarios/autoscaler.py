@@ -4,6 +4,8 @@ import contextlib
 import json
 import threading
 
+import pytest
+
 from chaos.kubernetes.chart import gateway_address, ready_condition
 from chaos.kubernetes.clients import BackgroundTraffic
 from chaos.kubernetes.metrics import MetricsAdapter
@@ -53,7 +55,8 @@ class ReplicaRecorder(threading.Thread):
                     self.history.append(deployment["spec"]["replicas"])
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=3)
+def test_autoscaler(cluster):
     adapter = MetricsAdapter(cluster)
     for kind, target in (
         ("Deployment", {"apiVersion": "apps/v1"}),

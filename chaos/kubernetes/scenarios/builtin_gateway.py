@@ -5,6 +5,8 @@ import pathlib
 import socket
 import ssl
 
+import pytest
+
 from chaos.harness import observations
 from chaos.kubernetes.chart import (
     GATEWAY,
@@ -20,7 +22,9 @@ OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 HTTPS_LISTENER = "      - { port: 8443, protocol: HTTPS, tls: { mode: TERMINATE, certificates: [{ secret: shop }] } }\n"
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=1)
+@pytest.mark.main
+def test_builtin_gateway(cluster):
     address = gateway_address(cluster)
     assert http_get(address, host="bar.example.com") == "404"
     (backend,) = cluster.node.pods("kuma-demo", "demo-app")

@@ -1,10 +1,14 @@
 """The API server accepts the chart in every mode, and the chart rejects invalid values."""
 
+import pytest
+
 from chaos.harness.files import REPO_ROOT
 from chaos.kubernetes.chart import remove_installation
 
 
-def run(cluster):
+@pytest.mark.group("install", order=1)
+@pytest.mark.main
+def test_chart_values(cluster):
     cluster.kubectl("create namespace torii-system")
     # The schemas of the Prometheus Operator's kinds are not available, so their fields are not validated.
     for kind in ("ServiceMonitor", "PrometheusRule"):

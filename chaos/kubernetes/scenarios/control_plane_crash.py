@@ -1,5 +1,7 @@
 """A control plane that is killed in the middle of a reconciliation completes it after the restart."""
 
+import pytest
+
 from chaos.kubernetes.chart import INSTANCE, ROUTE, SYSTEM_NAMESPACE, gateway_address, ready_condition, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
@@ -11,7 +13,8 @@ STEPS = [
 ]
 
 
-def run(cluster):
+@pytest.mark.group("faults", order=4)
+def test_control_plane_crash(cluster):
     control_plane = cluster.node.pod(SYSTEM_NAMESPACE, "torii-control-plane-0")
     address = gateway_address(cluster)
     with BackgroundTraffic(address):

@@ -2,6 +2,8 @@
 
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import MESH, start_client
 from chaos.kubernetes.clients import curl
 
@@ -9,7 +11,9 @@ OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 OTHER_MESH = MESH.replace("name: default", "name: other")
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=4)
+@pytest.mark.main
+def test_cross_mesh(cluster):
     cluster.kubectl("apply -f -", f"{OTHER_MESH}---\n{OBJECTS}")
     client = start_client(cluster, "other")
     cluster.wait_until(

@@ -1,5 +1,7 @@
 """Traefik, as a delegated gateway, serves an Ingress for a Service and one for an ExternalName Service."""
 
+import pytest
+
 from chaos.kubernetes.chart import torii
 from chaos.kubernetes.traefik import TRAEFIK, through_traefik
 
@@ -29,7 +31,9 @@ spec:
 """
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=3)
+@pytest.mark.main
+def test_delegated_gateway(cluster):
     objects = f"{TRAEFIK}---{INGRESS}"
     cluster.kubectl("apply -f -", objects)
     cluster.wait_until("an Ingress reaches a Service's pods", lambda: through_traefik(cluster, "demo-app") == "first")

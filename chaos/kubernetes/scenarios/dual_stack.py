@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from chaos.kubernetes.chart import gateway_address, start_client
 from chaos.kubernetes.clients import BackgroundTraffic, curl, http_get
 from chaos.kubernetes.network import url_host
@@ -9,7 +11,8 @@ from chaos.kubernetes.network import url_host
 SERVICE_PATH = "/api/v1/namespaces/{}/services/{}"
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=2)
+def test_dual_stack(cluster):
     with BackgroundTraffic(gateway_address(cluster)):
         template = {"spec": {"serviceTemplate": {"spec": {"ipFamilyPolicy": "RequireDualStack"}}}}
         cluster.kubectl(

@@ -4,6 +4,8 @@ import base64
 import json
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import (
     GATEWAY,
     INSTANCE,
@@ -33,7 +35,8 @@ spec: { networking: { address: 192.0.2.1, inbound: [{ port: 80, tags: { kuma.io/
 """
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=6)
+def test_edge_cases(cluster):
     with BackgroundTraffic(gateway_address(cluster)):
         check_unusual_workloads(cluster)
         check_deployment_drift(cluster)

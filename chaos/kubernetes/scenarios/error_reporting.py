@@ -3,6 +3,8 @@
 import json
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import (
     GATEWAY,
     INSTANCE,
@@ -20,7 +22,8 @@ ROLE = "clusterrole torii-control-plane-torii-system"
 WEBHOOK = "validatingwebhookconfiguration torii-control-plane-torii-system"
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=5)
+def test_error_reporting(cluster):
     with BackgroundTraffic(gateway_address(cluster)):
         check_gateway_conditions(cluster)
         check_missing_permission(cluster)

@@ -1,10 +1,13 @@
 """Resources applied with kubectl are served and report status, and scaling or restarting a gateway drops no requests."""
 
+import pytest
+
 from chaos.kubernetes.chart import GATEWAY, ROUTE, gateway_address, is_rejected, ready_condition
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=1)
+def test_gateway(cluster):
     address = gateway_address(cluster)
     cluster.wait_until("the instance is ready", lambda: ready_condition(cluster)[0] == "True")
     table = cluster.kubectl("get meshgatewayinstances,meshgateways").stdout

@@ -3,6 +3,8 @@
 import http.client
 import ssl
 
+import pytest
+
 from chaos.kubernetes.chart import generate_certificate
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import (
@@ -18,7 +20,8 @@ from chaos.kubernetes.gateway_api import (
 CHALLENGE = "/.well-known/acme-challenge/token"
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=4)
+def test_gateway_api_certificate(cluster):
     plain = {"name": "http", "port": 80, "protocol": "HTTP"}
     secure = {"name": "https", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "site"}]}}
     apply(

@@ -1,5 +1,7 @@
 """With the default Service, an address rule sees the address of a client outside the cluster, and not the node's."""
 
+import pytest
+
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
 
@@ -9,7 +11,8 @@ def allow(name, *addresses):
     return resource("torii.io/v1alpha1", "AuthorizationPolicy", name, spec)
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=3)
+def test_gateway_api_client_address(cluster):
     network = cluster.network
     apply(cluster, allow("inside", network.pod_cidr, network.node_ip), allow("outside", network.router_ip))
     routes = [route(name, {"name": "edge"}, "shop", f"/{name}") for name in ("inside", "outside")]

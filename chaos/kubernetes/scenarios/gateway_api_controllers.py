@@ -1,5 +1,7 @@
 """A route has a Torii parent and a Traefik parent. After 50 edits each has one status entry, and both serve the route."""
 
+import pytest
+
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import (
     GATEWAY_API,
@@ -18,7 +20,8 @@ TRAEFIK_PORT = 8000
 EDITS = 50
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=5)
+def test_gateway_api_controllers(cluster):
     node = cluster.network.node_ip
     cluster.spawn(
         "traefik",

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from chaos.kubernetes.chart import torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import gateway_path
@@ -10,7 +12,8 @@ from chaos.kubernetes.global_gateway import HEALTH, serve_shop
 CLIENT = re.compile(r"(?m)^x-forwarded-for: (.*)$")
 
 
-def run(zones):
+@pytest.mark.group("failover", order=1)
+def test_gateway_api_failover(zones):
     global_cluster, east, west = zones
     in_east, in_west = serve_shop(zones)
 

@@ -4,6 +4,8 @@ import json
 import re
 import subprocess
 
+import pytest
+
 from chaos.harness.files import code_blocks
 from chaos.kubernetes.chart import APPLICATION, SYSTEM_NAMESPACE, apply_when_available, torii
 from chaos.kubernetes.clients import http_get
@@ -17,7 +19,8 @@ GATEWAY = f"{GATEWAY_API}/namespaces/kuma-demo/gateways/edge"
 NAMESPACE, DEPLOYMENT, SERVICE = APPLICATION
 
 
-def run(zones):
+@pytest.mark.group("global")
+def test_gateway_api_global(zones):
     global_cluster, east, west = zones
     for zone in (east, west):
         zone.kubectl(["apply", "--server-side", "-f", download("crds")])

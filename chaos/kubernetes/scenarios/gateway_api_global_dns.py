@@ -2,13 +2,17 @@
 
 import re
 
+import pytest
+
 from chaos.harness.files import code_blocks
 from chaos.kubernetes.chart import torii
 from chaos.kubernetes.global_gateway import serve_shop
 from chaos.kubernetes.scenarios.gateway_api_integrations import start_external_dns
 
 
-def run(zones):
+@pytest.mark.group("failover", order=2)
+@pytest.mark.integrations
+def test_gateway_api_global_dns(zones):
     global_cluster = zones.global_cluster
     in_east, in_west = serve_shop(zones)
     _, flags = code_blocks("docs/guides/traffic/global-traffic.md", "text")

@@ -6,6 +6,8 @@ import socket
 import ssl
 import subprocess
 
+import pytest
+
 from chaos.harness.files import code_blocks
 from chaos.kubernetes.gateway_api import GATEWAY_API, integrations, resource, run_after_quickstart
 
@@ -13,7 +15,9 @@ PAGE = "docs/guides/traffic/cert-manager-and-external-dns.md"
 HOST = "hello.example.com"
 
 
-def run(cluster):
+@pytest.mark.group("production", order=2)
+@pytest.mark.integrations
+def test_gateway_api_integrations(cluster):
     issuer, certificate, target, clean_up = code_blocks(PAGE, "sh")
     (flags,) = code_blocks(PAGE, "text")
     cluster.kubectl(["apply", "--server-side", "-f", integrations() / "crds"])

@@ -1,5 +1,7 @@
 """Gateways with long, dotted and ambiguous names become programmed, and each receives only its own traffic."""
 
+import pytest
+
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, route
 
@@ -8,7 +10,8 @@ BACKENDS = {"g" * 62 + "a": "shop", "g" * 62 + "b": "blog", "1.edge": "shop", "s
 LISTENER = "l" * 40
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=2)
+def test_gateway_api_names(cluster):
     apply(cluster, *application("shop"), *application("blog"))
     for name, backend in BACKENDS.items():
         listener = {"name": LISTENER, "port": 80, "protocol": "HTTP"}

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from chaos.harness.files import REPO_ROOT, code_blocks
 from chaos.kubernetes.clients import http_get
 from chaos.kubernetes.gateway_api import GATEWAY_API, run_after_quickstart
@@ -11,7 +13,8 @@ EDGE = f"{GATEWAY_API}/namespaces/demo/gateways/edge"
 PODS = "/api/v1/namespaces/demo/pods"
 
 
-def run(cluster):
+@pytest.mark.group("production", order=1)
+def test_gateway_api_production(cluster):
     (cluster.dir / "deploy").symlink_to(REPO_ROOT / "deploy")
     parameters, request, defaults, node_class, move, clean_up = code_blocks(PAGE, "sh")
     output = run_after_quickstart(cluster, [parameters, request])

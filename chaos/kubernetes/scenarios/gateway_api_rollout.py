@@ -1,10 +1,13 @@
 """A rolling restart of 20 pods without sidecars loses no request, and terminating pods serve if no others remain."""
 
+import pytest
+
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, route
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=6)
+def test_gateway_api_rollout(cluster):
     listener = {"name": "http", "port": 8080, "protocol": "HTTP"}
     apply(cluster, gateway("edge", listener), route("first", {"name": "edge"}, "first"))
     # As with any proxy, a pod must keep serving until the change of its EndpointSlice has propagated.

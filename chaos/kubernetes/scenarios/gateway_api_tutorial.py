@@ -1,5 +1,7 @@
 """The commands of the Gateway API quickstart work as printed."""
 
+import pytest
+
 from chaos.harness.files import code_blocks
 from chaos.kubernetes.gateway_api import download
 from chaos.kubernetes.registry import PUBLIC
@@ -7,7 +9,8 @@ from chaos.kubernetes.registry import PUBLIC
 PAGE = "docs/tutorials/gateway-api.md"
 
 
-def run(cluster):
+@pytest.mark.group("ingress", order=1)
+def test_gateway_api_tutorial(cluster):
     crds, chart, *blocks = code_blocks(PAGE, "sh")
     # The group's fixture has done the same, with the CRDs from the Go module because the cluster has no network.
     version = download("crds").parents[2].name.partition("@")[2]

@@ -4,6 +4,8 @@ import json
 import threading
 import time
 
+import pytest
+
 from chaos.harness.files import code_blocks
 from chaos.kubernetes.chart import is_pod_ready, load_balancer_address, start_client
 from chaos.kubernetes.clients import curl, http_get
@@ -203,7 +205,8 @@ def remove_kuma(zones, requests):
     east.wait_until("all answers are correct", requests.are_correct)
 
 
-def run(zones):
+@pytest.mark.group("kuma")
+def test_kuma_takeover(zones):
     east, requests = zones.east, Requests(zones)
     start_client(east, "shop")
     east.wait_until("all answers are correct", lambda: all(requests.are_correct() for _ in range(5)))

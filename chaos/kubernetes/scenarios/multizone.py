@@ -1,5 +1,7 @@
 """Gateways and applications reach a service in another cluster through the zone ingress and egress."""
 
+import pytest
+
 from chaos.kubernetes.chart import (
     APPLICATION,
     MESH,
@@ -16,7 +18,9 @@ from chaos.kubernetes.zones import leaders
 NAMESPACE, _, SERVICE = APPLICATION
 
 
-def run(zones):
+@pytest.mark.group("zones", order=1)
+@pytest.mark.main
+def test_multizone(zones):
     global_cluster, east, west = zones
     # The Service has no pods in `east`. It only provides the name.
     east.kubectl("apply -f -", "---\n".join([TRAEFIK, NAMESPACE, SERVICE]))

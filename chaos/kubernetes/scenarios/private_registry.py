@@ -1,12 +1,15 @@
 """The chart's pull Secrets, pull policy and resources reach gateways and sidecars, also under a CPU quota."""
 
+import pytest
+
 from chaos.kubernetes.chart import SYSTEM_NAMESPACE, install_standalone, uninstall_standalone
 from chaos.kubernetes.registry import PASSWORD, PRIVATE, USERNAME
 
 CPU_LIMITS = {"kuma-sidecar": "2", "kuma-init": "1"}
 
 
-def run(cluster):
+@pytest.mark.group("install", order=3)
+def test_private_registry(cluster):
     for namespace in (SYSTEM_NAMESPACE, "kuma-demo"):
         cluster.kubectl(f"create namespace {namespace}")
     for namespace in (SYSTEM_NAMESPACE, "kuma-demo", "default"):

@@ -1,5 +1,7 @@
 """Many instances become ready, route changes still propagate, and deleting the instances leaves nothing behind."""
 
+import pytest
+
 from chaos.harness import observations
 from chaos.kubernetes.bulk_instances import BULK_INSTANCES_PATH, BULK_NAME, INSTANCE_COUNT, BulkInstances
 from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, torii
@@ -17,7 +19,8 @@ DEPENDENT_PATHS = [
 BATCH_SIZE = 250
 
 
-def run(cluster):
+@pytest.mark.group("scale")
+def test_scale(cluster):
     address, instances = gateway_address(cluster), BulkInstances(cluster)
     # Each batch has its own timeout, so that a slow host passes but a stalled controller fails.
     while instances.created < INSTANCE_COUNT:

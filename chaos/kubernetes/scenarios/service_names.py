@@ -3,6 +3,8 @@
 import json
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import MESH, event_reasons, load_balancer_address, start_client
 from chaos.kubernetes.clients import curl, http_get
 from chaos.kubernetes.network import url_host
@@ -14,7 +16,9 @@ SERVICES = ["web_kuma-demo_svc_80", "web-headless_kuma-demo_svc_8000"]
 DENIED = {"503", "curl 52", "curl 56"}
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=2)
+@pytest.mark.main
+def test_service_names(cluster):
     cluster.kubectl("apply -f -", OBJECTS)
     client = start_client(cluster, "kuma-demo")
     cluster.kubectl("rollout status statefulset web -n kuma-demo --timeout=5m")

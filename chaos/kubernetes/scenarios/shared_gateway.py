@@ -6,6 +6,8 @@ The control plane watches only their namespaces. This cluster's network does not
 import json
 import re
 
+import pytest
+
 from chaos.harness.files import REPO_ROOT, code_blocks
 from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, is_pod_ready, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
@@ -20,7 +22,8 @@ ABORT = {"http": [{"abort": {"httpStatus": 418, "percentage": 100}}]}
 NO_TIME = {"http": {"requestTimeout": "1ms"}}
 
 
-def run(cluster):
+@pytest.mark.group("tenants", order=2)
+def test_shared_gateway(cluster):
     (cluster.dir / "deploy").symlink_to(REPO_ROOT / "deploy")
     *steps, clean_up = code_blocks(PAGE, "sh")
     output = cluster.run_command(["bash", "-euxc", f"REGISTRY={PUBLIC}/test\n{''.join(steps)}"]).stdout

@@ -2,12 +2,16 @@
 
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import event_reasons, is_pod_ready
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=5)
+@pytest.mark.main
+def test_sidecar_injection(cluster):
     get = cluster.api.get
     cluster.kubectl("apply -f -", OBJECTS)
     cluster.wait_until(

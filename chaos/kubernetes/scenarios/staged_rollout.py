@@ -1,5 +1,7 @@
 """A bad generation is rolled back and stays so through a zone failover. A corrected one completes."""
 
+import pytest
+
 from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, event_reasons, gateway_address, is_pod_ready, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import (
@@ -21,7 +23,8 @@ SHOP = f"{ROUTES}/shop"
 MESH_ROUTE = f"{KUMA_API}/namespaces/{SYSTEM_NAMESPACE}/meshhttproutes/moved"
 
 
-def run(zones):
+@pytest.mark.group("rollouts", order=1)
+def test_staged_rollout(zones):
     global_cluster, east, _ = zones
     apply_strategies(global_cluster)
     edge = gateway("edge", {"name": "http", "port": 8080, "protocol": "HTTP"})

@@ -1,5 +1,7 @@
 """Routes in the global's cluster are staged, and a zone forwards the Service that only the candidate uses."""
 
+import pytest
+
 from chaos.kubernetes.chart import KUMA_API, ROUTE, gateway_address, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.gateway_api import GATEWAY_API, application, apply, gateway, programmed_address, route
@@ -10,7 +12,8 @@ SHOP = f"{GATEWAY_API}/namespaces/default/httproutes/shop"
 MESH_ROUTE = f"{KUMA_API}/meshgatewayroutes/edge-gateway-route"
 
 
-def run(zones):
+@pytest.mark.group("rollouts", order=2)
+def test_staged_rollout_global(zones):
     global_cluster, east, _ = zones
     apply_strategies(global_cluster)
     east.kubectl("label --overwrite namespace default torii.io/global-gateways=enabled")

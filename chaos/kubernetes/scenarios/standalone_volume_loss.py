@@ -1,12 +1,16 @@
 """After a standalone control plane loses its volume, running proxies trust its new CA without a restart."""
 
+import pytest
+
 from chaos.kubernetes.chart import KUMA_API, ROUTE, SYSTEM_NAMESPACE, gateway_address, torii
 from chaos.kubernetes.clients import http_get
 
 POD = "torii-control-plane-0"
 
 
-def run(cluster):
+@pytest.mark.group("mesh", order=6)
+@pytest.mark.main
+def test_standalone_volume_loss(cluster):
     address, ca, proxies = gateway_address(cluster), torii(cluster, "global ca --bundle"), proxy_containers(cluster)
     cluster.kubectl(f"delete pvc data-{POD} -n {SYSTEM_NAMESPACE} --wait=false")
     cluster.kubectl(f"delete pod {POD} -n {SYSTEM_NAMESPACE}")

@@ -3,6 +3,8 @@
 import json
 import pathlib
 
+import pytest
+
 from chaos.kubernetes.chart import SYSTEM_NAMESPACE, gateway_address, generate_certificate
 from chaos.kubernetes.clients import http_get
 
@@ -10,7 +12,8 @@ ECHO, SERVICE, *GATEWAY_TEMPLATES = pathlib.Path(__file__).with_suffix(".yaml").
 GATEWAY_NAMES = ["one", "two"]
 
 
-def run(cluster):
+@pytest.mark.group("gateways", order=4)
+def test_standard_ports(cluster):
     pem = generate_certificate(cluster, "ports")
     secret = {
         "apiVersion": "v1",

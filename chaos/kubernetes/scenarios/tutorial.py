@@ -1,5 +1,7 @@
 """The commands of the Kubernetes tutorial work as printed, and so does installing images without a registry."""
 
+import pytest
+
 from chaos.harness.files import REPO_ROOT, code_blocks
 from chaos.kubernetes.chart import SYSTEM_NAMESPACE, remove_installation
 from chaos.kubernetes.cluster import ENVOY
@@ -12,7 +14,9 @@ mount --bind hosts /etc/hosts
 """
 
 
-def run(cluster):
+@pytest.mark.group("install", order=2)
+@pytest.mark.main
+def test_tutorial(cluster):
     create_checkout(cluster)
     compile_block, *blocks = code_blocks("docs/tutorials/kubernetes.md", "sh")
     # An optimized build takes most of an hour, so the checkout has the binaries under test instead.

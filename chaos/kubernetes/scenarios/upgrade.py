@@ -10,6 +10,8 @@ import shutil
 import subprocess
 import threading
 
+import pytest
+
 from chaos.harness import observations
 from chaos.harness.files import REPO_ROOT
 from chaos.kubernetes.chart import (
@@ -104,7 +106,8 @@ class RouteWriter(threading.Thread):
                 self.written.append(name)
 
 
-def run(cluster):
+@pytest.mark.group("faults", order=1)
+def test_upgrade(cluster):
     status = lambda: cluster.api.get(f"/apis/apps/v1/namespaces/{SYSTEM_NAMESPACE}/statefulsets/torii-control-plane")[
         "status"
     ]

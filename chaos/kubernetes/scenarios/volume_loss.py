@@ -2,13 +2,16 @@
 
 import json
 
+import pytest
+
 from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
 
 NODES = [f"torii-control-plane-{number}" for number in range(3)]
 MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
 
 
-def run(cluster):
+@pytest.mark.group("volumes")
+def test_volume_loss(cluster):
     install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
     all_ready = lambda: all(is_pod_ready(cluster, node) for node in NODES)
     cluster.wait_until("all three global nodes are ready", all_ready)

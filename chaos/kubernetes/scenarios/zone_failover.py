@@ -1,5 +1,7 @@
 """A three-node global control plane and a zone with a standby keep serving through failovers."""
 
+import pytest
+
 from chaos.kubernetes.chart import APPLICATION, ROUTE, SYSTEM_NAMESPACE, gateway_address, is_pod_ready, torii
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.pod import ExecError
@@ -12,7 +14,8 @@ MANUAL_DATAPLANE = (
 )
 
 
-def run(zones):
+@pytest.mark.group("zones", order=2)
+def test_zone_failover(zones):
     global_cluster, east, _ = zones
     all_ready = lambda: all(is_pod_ready(global_cluster, pod) for pod in PODS)
     with BackgroundTraffic(gateway_address(east), "first", "second"):
