@@ -46,9 +46,7 @@ RUN_ROLLOUTS = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES
 RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
 # This is the oldest commit that can be upgraded.
 RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
-RUN_MANIFESTS = (
-    f"TORII_GATEWAY_API_SOURCE=$(chaos/kubernetes/install-gateway-api source) {TEST} conformance gateway_api::manifests -- --ignored"
-)
+RUN_MANIFESTS = f"TORII_GATEWAY_API_SOURCE=$(chaos/kubernetes/install-gateway-api source) {TEST} conformance gateway_api::manifests -- --ignored"
 # Naming the binary keeps `make` from using an Envoy on PATH.
 OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
 
@@ -56,8 +54,7 @@ OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
 def scenarios(name, groups, subject, inputs="", seconds=480, needs=CLUSTER, lane=CLUSTER_LANE, **options):
     """Returns a suite of the Kubernetes scenarios that `groups` names."""
     command = f"{RUN_SCENARIOS}='{groups}'"
-    inputs = f"{KUBERNETES} {inputs}"
-    return Suite(f"kubernetes-{name}", f"on real clusters: {subject}", command, inputs, seconds, needs, lane=lane, **options)
+    return Suite(f"kubernetes-{name}", f"on real clusters: {subject}", command, f"{KUBERNETES} {inputs}", seconds, needs, lane=lane, **options)
 
 
 def rollouts(name, case, subject):
@@ -111,13 +108,14 @@ SUITES = [
         full="CASE='not test_certificates'",
         lane=PROCESS_LANE,
     ),
-    # It is exclusive because it runs three groups at once.
+    # It is exclusive because it runs four groups at once.
     scenarios(
         "main",
         "main",
-        "the chart, the tutorial, two zones and the mesh",
-        "zone/transparent-proxy zone/dns common/vip docs/tutorials/kubernetes.md docs/install/kubernetes.md docs/install/containers.md",
-        seconds=720,
+        "the chart, both tutorials, a shared Gateway, two zones and the mesh",
+        "zone/transparent-proxy zone/dns common/vip docs/tutorials/kubernetes.md docs/install/kubernetes.md docs/install/containers.md "
+        f"{GATEWAY_API} docs/guides/security/share-a-gateway.md",
+        seconds=840,
         lane="",
     ),
     Suite(
@@ -355,13 +353,7 @@ SUITES = [
     ),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
-    scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),
-    scenarios(
-        "tenants",
-        "tenants",
-        "a shared Gateway, and the guide to rollouts",
-        f"{GATEWAY_API} docs/guides/security/share-a-gateway.md docs/guides/operations/kubernetes-rollouts.md",
-    ),
+    scenarios("ingress", "ingress", "Gateway API as an ingress, and the guide to rollouts", f"{GATEWAY_API} docs/guides/operations/kubernetes-rollouts.md"),
     # It is exclusive because it runs two groups of three clusters at once.
     scenarios(
         "zones",
@@ -494,6 +486,7 @@ SELECTIONS = [
         f'{RUN_SCENARIOS}="$SCENARIOS"',
         needs=CLUSTER,
     ),
+    Suite("kubernetes-tenants", "the part of test-kubernetes-main that uses Gateway API", f"{RUN_SCENARIOS}=tenants", needs=CLUSTER),
     Suite(
         "rollout",
         "route tests, plans and staged rollouts (CASE=expression; MINUTES=2 of backend outage; BIN_DIR=directory)",

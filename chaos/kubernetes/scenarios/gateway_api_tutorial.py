@@ -9,7 +9,8 @@ from chaos.kubernetes.registry import PUBLIC
 PAGE = "docs/tutorials/gateway-api.md"
 
 
-@pytest.mark.group("ingress", order=1)
+@pytest.mark.group("tenants", order=1)
+@pytest.mark.main
 def test_gateway_api_tutorial(cluster):
     crds, chart, *blocks = code_blocks(PAGE, "sh")
     # The group's fixture has done the same, with the CRDs from the Go module because the cluster has no network.

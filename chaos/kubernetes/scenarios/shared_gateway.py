@@ -23,6 +23,7 @@ NO_TIME = {"http": {"requestTimeout": "1ms"}}
 
 
 @pytest.mark.group("tenants", order=2)
+@pytest.mark.main
 def test_shared_gateway(cluster):
     (cluster.dir / "deploy").symlink_to(REPO_ROOT / "deploy")
     *steps, clean_up = code_blocks(PAGE, "sh")

@@ -7,7 +7,7 @@ from chaos.kubernetes.chart import event_reasons
 from chaos.kubernetes.gateway_api import run_after_quickstart
 
 
-@pytest.mark.group("tenants", order=1)
+@pytest.mark.group("ingress", order=1)
 def test_staged_rollout_guide(cluster):
     run_after_quickstart(cluster, code_blocks("docs/guides/operations/kubernetes-rollouts.md", "sh"))
     expected = {"Progressing", "RolledBack", "Completed"}
