@@ -4,10 +4,7 @@
 //! Run it with `make bench-scale`. `TORII_BENCH_ROUNDS` (5), `TORII_BENCH_ROUTES` (5,000) and
 //! `TORII_BENCH_ZONES` (900) change its size. The restart and the bulk write use ten times as many
 //! routes. `TORII_BENCH_PROXIES` (1,000) is the number of sidecars.
-//! `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart`, `host`, `mesh` or `request`. The last one needs
-//! Valgrind, and compares with a minimal Envoy instead of the older binary.
-
-mod request;
+//! `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart`, `host` or `mesh`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -133,13 +130,6 @@ pub(crate) fn main() -> Fallible<()> {
             results.add(before, then);
             results.add(ratio, now / then);
         }
-    }
-    if is_selected("request") {
-        runtime.block_on(Box::pin(request::measure(
-            &candidates[0],
-            rounds,
-            &mut results,
-        )))?;
     }
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     Ok(results.write(&target.join("scale.json"))?)
