@@ -3,8 +3,8 @@
 #
 # Usage: deploy/container/build.sh BIN_DIR ENVOY [TAG]
 #
-#   BIN_DIR  Directory that contains `torii` and `torii-kube`, for example target/dist after
-#            `cargo build --profile dist -p torii-cli -p torii-kube`
+#   BIN_DIR  Directory that contains `torii` and `torii-kube`, for example target/release after
+#            `cargo build --release -p torii-cli -p torii-kube`
 #   ENVOY    Path to the Envoy 1.40.2 binary, or .envoy/bin/envoy after `make envoy`
 #   TAG      Image tag (default: the Helm chart's appVersion, which is the tag that the chart uses)
 #

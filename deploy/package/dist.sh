@@ -6,13 +6,13 @@
 # Environment:
 #   ARCH     Architectures to build, for example "amd64 arm64". Fails if a toolchain is missing. If unset, builds every
 #            architecture whose toolchain is installed.
-#   PROFILE  Cargo profile (default: dist). With `dev`, packages the binaries that `make test-package` built.
+#   PROFILE  Cargo profile (default: release). With `dev`, packages the binaries that `make test-package` built.
 set -eu
 cd "$(dirname "$0")/../.."
 cargo=${CARGO:-cargo}
 target_dir=${CARGO_TARGET_DIR:-target}
 out=$target_dir/package
-profile=${PROFILE:-dist}
+profile=${PROFILE:-release}
 host=$(rustc -vV | sed -n 's/^host: //p')
 version=$("$cargo" pkgid -p torii-cli | sed 's/.*[@#]//')
 # tar, cargo-deb and cargo-cyclonedx use this timestamp, which makes their output reproducible.

@@ -66,7 +66,7 @@ provenance() {
         source=file://$repository builder=file://$repository/deploy/package/release.sh run=
     fi
     jq --null-input --arg source "$source" --arg builder "$builder" --arg run "$run" --arg version "$version" \
-        --arg profile "${PROFILE:-dist}" --arg commit "$(git -C "$repository" rev-parse HEAD)" \
+        --arg profile "${PROFILE:-release}" --arg commit "$(git -C "$repository" rev-parse HEAD)" \
         --arg changes "$(git -C "$repository" status --porcelain)" \
         --argjson envoy "$(descriptors "$repository/deploy/package/envoy.sha256")" '{
         buildDefinition: {

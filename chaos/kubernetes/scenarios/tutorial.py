@@ -20,7 +20,7 @@ def test_tutorial(cluster):
     create_checkout(cluster)
     compile_block, *blocks = code_blocks("docs/tutorials/kubernetes.md", "sh")
     # An optimized build takes most of an hour, so the checkout has the binaries under test instead.
-    assert compile_block.startswith("cargo build --profile dist"), compile_block
+    assert compile_block.startswith("cargo build --release"), compile_block
     output = run_script(cluster, "".join(blocks))
     (response,) = code_blocks("docs/tutorials/kubernetes.md", "text")
     assert response.strip() in output.splitlines(), output
@@ -38,7 +38,7 @@ def test_tutorial(cluster):
 
 def create_checkout(cluster):
     """Turns the cluster's directory into a checkout in which `cargo build` and `make envoy` have run."""
-    links = {"deploy": REPO_ROOT / "deploy", "target/dist": cluster.shared.images / "bin", ".envoy/bin/envoy": ENVOY}
+    links = {"deploy": REPO_ROOT / "deploy", "target/release": cluster.shared.images / "bin", ".envoy/bin/envoy": ENVOY}
     for name, target in links.items():
         (cluster.dir / name).parent.mkdir(parents=True, exist_ok=True)
         (cluster.dir / name).symlink_to(target)
