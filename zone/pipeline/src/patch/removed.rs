@@ -13,6 +13,7 @@ use torii_proto::descriptor;
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_resource::Kind as _;
+use torii_resource::gateway_api;
 use torii_resource::kinds::ProxyTemplate;
 
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
@@ -48,7 +49,15 @@ pub(crate) fn report_removed(
         };
         let chains = listener.chains.iter();
         if !serves_listener(before, patched) {
-            removed.extend(chains.map(|chain| (&chain.source, "listener")));
+            for chain in chains {
+                removed.insert(&chain.source, "listener");
+                // Status gives a listener's errors to Kuma's routes, but not to those of Gateway API.
+                for source in route_sources(gateway, &chain.traffic) {
+                    if gateway_api::is_kind(source.resource.kind) {
+                        removed.insert(source, "route");
+                    }
+                }
+            }
             continue;
         }
         for chain in chains {
@@ -100,6 +109,35 @@ pub(crate) fn report_removed(
         let reason = format!("the {what} is not served, because {template} {cause}");
         error(&source.resource, &source.field, reason);
     }
+}
+
+/// Returns the matches of an HTTP filter chain, or the backends of another.
+fn route_sources<'a>(gateway: &'a ir::Gateway, traffic: &'a Traffic) -> Vec<&'a Source> {
+    match traffic {
+        Traffic::Http { route_table } => {
+            let routes = routes_of(gateway, route_table);
+            routes.map(|route| &route.source).collect()
+        }
+        Traffic::Tcp(route) => route
+            .backends
+            .iter()
+            .map(|backend| &backend.source)
+            .collect(),
+        Traffic::Udp(backend) => vec![&backend.source],
+        Traffic::Closed(_) => Vec::new(),
+    }
+}
+
+fn routes_of<'a>(
+    gateway: &'a ir::Gateway,
+    table: &Arc<str>,
+) -> impl Iterator<Item = &'a Arc<ir::Route>> + use<'a> {
+    gateway
+        .route_tables
+        .get(table)
+        .into_iter()
+        .flat_map(|table| table.all_hosts())
+        .flat_map(|host| &host.routes)
 }
 
 /// Returns whether `patched` has a listener on the same address, with the terminal filters and route
@@ -158,13 +196,7 @@ fn removed_routes<'a>(
         }
         counts
     });
-    let routes = gateway
-        .route_tables
-        .get(table)
-        .into_iter()
-        .flat_map(|table| table.all_hosts())
-        .flat_map(|host| &host.routes);
-    let removed = routes.filter(|route| {
+    let removed = routes_of(gateway, table).filter(|route| {
         let name = route.id.to_string();
         after.get(&name) < before.get(&name)
     });
