@@ -53,7 +53,13 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
         "--zone",
         "east",
     ];
-    let explanation = fixture.deployment.torii(&explain, "").await.unwrap();
+    // Requests failed while the sidecar started, and `explain` says so until the next traffic report.
+    let explanation = wait_until("explain finds a working backend", DEADLINE, || async {
+        let explanation = fixture.deployment.torii(&explain, "").await;
+        explanation.map_err(|error| error.to_string())
+    })
+    .await
+    .unwrap();
     for policy in ["MeshAccessLog default/outbound", "MeshTrace default/all"] {
         assert!(explanation.contains(policy), "{explanation}");
     }
