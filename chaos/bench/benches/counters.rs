@@ -17,7 +17,8 @@ use tokio::runtime::Runtime;
 use torii_api_types::traffic::TrafficQuery;
 use torii_bench::probe::read_response;
 use torii_bench::results::{Results, quantile};
-use torii_local::{LocalDeployment, LocalOptions, gateway_dataplane, wait_until};
+use torii_local::kuma::gateway_dataplane;
+use torii_local::{LocalDeployment, LocalOptions, wait_until};
 use torii_testing::proc_stats::{child_id, scheduled_time};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -38,7 +39,7 @@ fn main() -> Fallible<()> {
     let rounds: usize = std::env::var("TORII_BENCH_ROUNDS").map_or(Ok(15), |text| text.parse())?;
     let envoy = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
     let envoy = torii_agent::find_envoy(envoy.as_deref())?;
-    let options = LocalOptions::new(&torii_testing::torii_binary());
+    let options = LocalOptions::new(&torii_testing::torii_binary()).mesh_gateway();
     let options = options.envoy(&envoy).nodes(1).zones(&["east"]);
     let runtime = Runtime::new()?;
     let deployment = runtime.block_on(LocalDeployment::start(options))?;

@@ -44,7 +44,9 @@ impl SidecarZone {
         workloads: usize,
         proxies: usize,
     ) -> BenchResult<Self> {
-        let options = LocalOptions::new(&torii_testing::torii_binary()).binary(binary);
+        let options = LocalOptions::new(&torii_testing::torii_binary())
+            .mesh_gateway()
+            .binary(binary);
         let mut options = options.nodes(1).zones(&[ZONE]).without_gateways();
         (options.net, options.apps) = (Some(net), false);
         let deployment = LocalDeployment::start(options).await?;

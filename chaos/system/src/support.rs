@@ -19,6 +19,11 @@ pub fn with_envoy() -> LocalOptions {
     LocalOptions::new(&binary()).envoy(&torii_testing::envoy())
 }
 
+/// Like [`with_envoy`], for tests of Kuma's kinds: the gateways serve a MeshGateway.
+pub fn with_mesh_gateway() -> LocalOptions {
+    with_envoy().mesh_gateway()
+}
+
 /// Returns options for a deployment without gateways.
 pub fn without_envoy() -> LocalOptions {
     torii_auth::tls::install_provider();

@@ -135,7 +135,7 @@ impl Demo {
             global_arguments: vec!["--http".to_owned()],
             zone_arguments: vec!["--http".to_owned()],
             observer: StartupObserver::new(move |description| observer.step(description)),
-            ..LocalOptions::new(&current_binary()?)
+            ..LocalOptions::new(&current_binary()?).mesh_gateway()
         };
         let started = LocalDeployment::start(options).await;
         let mut deployment = started.inspect_err(|_| progress.with(Progress::failed))?;

@@ -106,7 +106,7 @@ async fn start() -> LocalDeployment {
         ..without_envoy().nodes(1).zones(&["east"])
     });
     let deployment = deployment.await.unwrap();
-    let resources = [torii_local::gateway(), torii_local::route()];
+    let resources = [torii_local::kuma::gateway(), torii_local::kuma::route()];
     deployment.apply(&resources.join("---\n")).await.unwrap();
     deployment
 }
@@ -214,13 +214,14 @@ async fn pages_and_streams_need_session_and_link_works_once() {
 async fn writes_need_admin_csrf_token_and_same_origin() {
     let deployment = start().await;
     let client = deployment.client().unwrap();
-    let changed = client.apply(torii_local::route_with_header("x-change", "one"), |_, _| {
-        String::new()
-    });
+    let changed = client.apply(
+        torii_local::kuma::route_with_header("x-change", "one"),
+        |_, _| String::new(),
+    );
     let changed = changed.await.unwrap().revision;
     let reader = Browser::logged_in(&deployment, "jo", "readers").await;
     let mut admin = Browser::logged_in(&deployment, "kim", "mesh-system:admin").await;
-    let text = torii_local::route_with_header("x-change", "two");
+    let text = torii_local::kuma::route_with_header("x-change", "two");
     let fields = [("text", &*text), ("etag", "*"), ("action", "apply")];
     let writes = [
         format!("/gui/undo?number={changed}"),
@@ -296,7 +297,7 @@ async fn admin_sees_no_secret_and_markup_as_text() {
     let admin = Browser::logged_in(&deployment, MARKUP, "mesh-system:admin").await;
     let resources = format!(
         "{{type: Secret, mesh: default, name: key, data: {SECRET}}}\n---\n{}",
-        torii_local::route_with_header("x-note", MARKUP)
+        torii_local::kuma::route_with_header("x-note", MARKUP)
     );
     deployment.apply(&resources).await.unwrap();
     let get = [
@@ -356,7 +357,7 @@ async fn streams_follow_writes_until_token_is_revoked() {
     }
     read_until(&mut streams[0], "event: page").await;
     deployment
-        .apply(&torii_local::route_with_header("x-live", "one"))
+        .apply(&torii_local::kuma::route_with_header("x-live", "one"))
         .await
         .unwrap();
     read_until(&mut streams[0], "x-live").await;
@@ -410,7 +411,7 @@ async fn edit_of_deleted_resource_is_refused_and_kept() {
     let etag = format!("\"{}\"", revision(&deployment).await);
     let delete = ["delete", "meshgatewayroute", "edge-gateway-route"];
     deployment.torii(&delete, "").await.unwrap();
-    let text = torii_local::route_with_header("x-mine", "one");
+    let text = torii_local::kuma::route_with_header("x-mine", "one");
     for action in ["review", "apply"] {
         let fields = [("text", &*text), ("etag", &etag), ("action", action)];
         let request = admin.post(&format!("/gui/edit{ROUTE}"), &fields);

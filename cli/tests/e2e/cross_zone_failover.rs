@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use torii_local::{LocalDeployment, Server, wait_until};
 
 use crate::reconnect::{check_acknowledged, wait_for_reconnect};
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const ZONES: [&str; 3] = ["east", "west", "north"];
 /// The zones that run the service of mesh `one`, sorted by name.
@@ -161,7 +161,7 @@ impl MultiZoneFixture {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let mut fixture = MultiZoneFixture {
         deployment: LocalDeployment::start(options.nodes(1).zones(&ZONES))
             .await

@@ -20,24 +20,24 @@ const LIMIT: u32 = 10;
 fn resources(backend: std::net::SocketAddr) -> String {
     let users = Vec::from_iter((0..500).map(|number| format!("user-{number}:{HASH}")));
     let users = users.join("\\n");
-    let target = "targetRefs: [{group: kuma.io, kind: MeshGateway, name: edge-gateway}]";
+    let target = "targetRefs: [{kind: Gateway, name: edge}]";
     format!(
         "\
 {{type: ExternalService, mesh: default, name: echo, networking: {{address: '{backend}'}},
  tags: {{kuma.io/service: echo, kuma.io/protocol: http}}}}
 ---
-{{type: MeshGatewayRoute, mesh: default, name: echo, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}],
- conf: {{http: {{rules: [{{matches: [{{path: {{match: EXACT, value: /echo}}}}],
-   backends: [{{destination: {{kuma.io/service: echo}}}}]}}]}}}}}}
+{{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: echo, namespace: kuma-demo}},
+ spec: {{parentRefs: [{{name: edge}}], rules: [{{matches: [{{path: {{type: Exact, value: /echo}}}}],
+   backendRefs: [{{group: kuma.io, kind: ExternalService, name: echo}}]}}]}}}}
 ---
 {{apiVersion: v1, kind: Secret, type: Opaque,
- metadata: {{name: staff, namespace: default, labels: {{torii.io/policy-data: 'true'}}}},
+ metadata: {{name: staff, namespace: kuma-demo, labels: {{torii.io/policy-data: 'true'}}}},
  stringData: {{users: \"{users}\"}}}}
 ---
-{{apiVersion: torii.io/v1alpha1, kind: AuthenticationPolicy, metadata: {{name: staff, namespace: default}},
+{{apiVersion: torii.io/v1alpha1, kind: AuthenticationPolicy, metadata: {{name: staff, namespace: kuma-demo}},
  spec: {{{target}, basic: {{secretRef: {{name: staff}}, realm: staff}}}}}}
 ---
-{{apiVersion: torii.io/v1alpha1, kind: RateLimitPolicy, metadata: {{name: teams, namespace: default}},
+{{apiVersion: torii.io/v1alpha1, kind: RateLimitPolicy, metadata: {{name: teams, namespace: kuma-demo}},
  spec: {{{target}, requests: {LIMIT}, interval: 1h, key: [{{header: x-team}}]}}}}
 "
     )

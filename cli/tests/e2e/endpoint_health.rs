@@ -7,10 +7,11 @@ use std::process::Stdio;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
+use torii_local::kuma::{gateway, route_with_header};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::wait_status::expect_exit_code;
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 use torii_system_tests::support::binary;
 
 /// Port of the second application instance.
@@ -70,7 +71,7 @@ pub(crate) async fn wait_for_output(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn killed_endpoint_is_reported_until_it_recovers() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -187,7 +188,7 @@ async fn wait_for_status(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -235,7 +236,7 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn late_starting_endpoint_is_healthy_after_successful_connection() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -271,7 +272,7 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unresolvable_backend_is_error_without_traffic_until_it_is_corrected() {
-    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(with_mesh_gateway().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let route =
@@ -308,7 +309,7 @@ async fn unresolvable_backend_is_error_without_traffic_until_it_is_corrected() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn dead_external_name_service_and_host_are_reported() {
-    let options = with_envoy().nodes(1).zones(&["east"]);
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let address = deployment.layout().zone_address(0);
     let dataplane = format!(

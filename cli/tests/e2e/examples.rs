@@ -21,11 +21,11 @@ use std::path::Path;
 use runner::{ExampleRunner, find_files, repository_root};
 use torii_local::LocalDeployment;
 
-use crate::{with_envoy, without_envoy};
+use crate::{with_mesh_gateway, without_envoy};
 
 /// Starts a deployment with one zone, `east`, and the services that most examples use.
 async fn start_deployment() -> (LocalDeployment, ExampleRunner) {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let envoy = options.envoy.clone().unwrap();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await

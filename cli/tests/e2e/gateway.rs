@@ -1,9 +1,10 @@
 //! Gateway lifecycle: serving, updating and deleting routes, and reporting errors.
 
 use torii_api_types::status::ProxyState;
-use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
+use torii_local::kuma::{gateway, route_with_header};
+use torii_local::{LocalDeployment, wait_until};
 
-use crate::{DEADLINE, wait_for_change_header, with_envoy};
+use crate::{DEADLINE, wait_for_change_header, with_mesh_gateway};
 
 /// A listener on the zone's REST API port, which Envoy cannot bind.
 const CONFLICTING_LISTENER: &str = "
@@ -35,7 +36,7 @@ conf:
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn route_is_served_updated_and_deleted() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -87,7 +88,7 @@ async fn route_is_served_updated_and_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unknown_service_returns_503_and_is_reported_in_status() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -145,7 +146,7 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn envoy_nack_is_reported_and_other_updates_still_apply() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::process::{Child, Command};
 use torii_local::{HttpProbe, LocalDeployment, ProbeResponse, wait_until};
 
-use crate::{DEADLINE, binary, with_envoy};
+use crate::{DEADLINE, binary, with_mesh_gateway};
 
 const ZONE: &str = "east";
 /// Adds a default route, without which connections fail before nftables sees them, and redirects
@@ -207,7 +207,7 @@ async fn check_hostname_resolves_only_after_listener_is_ready(
 }
 
 async fn run_in_namespace() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&[ZONE, "west"]))
         .await
         .unwrap();

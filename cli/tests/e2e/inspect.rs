@@ -1,9 +1,10 @@
 //! `torii inspect proxy` shows the configuration of a running gateway.
 
 use serde_json::Value;
-use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
+use torii_local::kuma::{gateway, route_with_header};
+use torii_local::{LocalDeployment, wait_until};
 
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const PROXY: &str = "default/gateway-east";
 const INSPECT: [&str; 5] = ["inspect", "proxy", PROXY, "-o", "json"];
@@ -11,7 +12,7 @@ const INSPECT: [&str; 5] = ["inspect", "proxy", PROXY, "-o", "json"];
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn inspected_config_matches_offline_translation() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
@@ -59,7 +60,7 @@ async fn inspected_config_matches_offline_translation() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
-    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(with_mesh_gateway().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let now = jiff::Timestamp::now();
@@ -128,7 +129,7 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn global_forwards_queries_to_proxy_zone() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
@@ -217,7 +218,7 @@ const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn inspect_masks_private_keys() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -11,7 +11,8 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use torii_local::{LocalDeployment, gateway as mesh_gateway, route};
+use torii_local::LocalDeployment;
+use torii_local::kuma::{gateway as mesh_gateway, route};
 use torii_testing::{Bootstrap, Envoy};
 
 use crate::https::HttpsClient;

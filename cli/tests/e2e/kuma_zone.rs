@@ -15,7 +15,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_local::{LocalDeployment, gateway, route};
+use torii_local::LocalDeployment;
+use torii_local::kuma::{gateway, route};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,

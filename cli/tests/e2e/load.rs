@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 use torii_local::{HttpProbe, LocalDeployment, wait_until};
 use torii_testing::Client;
 
-use crate::{DEADLINE, binary, with_envoy};
+use crate::{DEADLINE, binary, with_mesh_gateway};
 
 const HOST: &str = "foo.example.com";
 /// Number of keep-alive connections. Each sends 250 requests per second.
@@ -294,7 +294,7 @@ fn certificate() -> (String, CertificateDer<'static>) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn config_changes_under_load_fail_no_requests() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))

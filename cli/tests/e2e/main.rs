@@ -81,7 +81,7 @@ mod zone_scope;
 
 use torii_local::{LocalDeployment, wait_until};
 
-use torii_system_tests::support::{DEADLINE, binary, with_envoy, without_envoy};
+use torii_system_tests::support::{DEADLINE, binary, with_envoy, with_mesh_gateway, without_envoy};
 
 /// Waits until the gateway of zone `east` sets the response header `x-change` to `value`.
 async fn wait_for_change_header(deployment: &LocalDeployment, description: &str, value: &str) {

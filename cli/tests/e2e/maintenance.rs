@@ -145,8 +145,7 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     );
     let last_backup = deployment.status().await.unwrap().last_backup;
     let plan = restore(file, &["--dry-run", "--yes"]).await.unwrap();
-    let route =
-        json!({"kind": "MeshGatewayRoute", "mesh": "default", "name": "edge-gateway-route"});
+    let route = json!({"kind": "HTTPRoute", "mesh": "", "name": "web.kuma-demo"});
     assert_eq!(
         plan["changes"],
         json!([{"resource": route, "outcome": "updated"}])

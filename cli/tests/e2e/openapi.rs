@@ -17,7 +17,7 @@ use torii_local::{LocalDeployment, LocalError, wait_until};
 use torii_resource::registry::KINDS;
 
 use crate::examples::runner::repository_root;
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 /// The version of Hypothesis determines the requests that a seed generates.
 const PACKAGES: [&str; 2] = ["schemathesis==4.32.5", "hypothesis==6.178.0"];
@@ -61,7 +61,7 @@ const NEVER_SUCCEED_ON_GLOBAL: [&str; 3] =
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]
 async fn control_planes_conform_to_their_documents() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let program = install().await;
     let deployment = LocalDeployment::start(options.zones(&["east"]))
         .await

@@ -88,7 +88,7 @@ async fn edit_waits_until_change_is_served() {
     let deployment = LocalDeployment::start(options).await.unwrap();
     let route = route_with_header("x-change", "before");
     deployment.apply_and_wait(&route).await.unwrap();
-    let edit = "VISUAL='sed -i s/before/after/' torii edit meshgatewayroute edge-gateway-route --wait=100s";
+    let edit = "VISUAL='sed -i s/before/after/' torii edit httproute web.kuma-demo --wait=100s";
     let output = bash(&deployment, Path::new("."), edit).await;
     assert!(output.contains("is served"), "{output}");
     let response = deployment.request("east", "/").await.unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use torii_local::{LocalDeployment, wait_until};
 
-use crate::with_envoy;
+use crate::with_mesh_gateway;
 
 const LISTENERS: u16 = 500;
 const FIRST_PORT: u16 = 20_000;
@@ -66,7 +66,7 @@ async fn wait_until_served(deployment: &LocalDeployment) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::task::JoinHandle;
 use torii_local::{HttpProbe, LocalDeployment, wait_until};
 
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge-gateway, selectors: [{match: {kuma.io/service: edge-gateway}}], \
                        conf: {listeners: [{port: 8080, protocol: HTTP}]}}\n---\n";
@@ -160,7 +160,7 @@ impl BackgroundClient {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn scoped_routes_are_added_updated_and_removed() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = Arc::new(
         LocalDeployment::start(options.nodes(1).zones(&["east"]))
             .await

@@ -7,7 +7,7 @@ use http::Request;
 use torii_local::{LocalDeployment, wait_until};
 use torii_testing::{Client, EchoServer, Response};
 
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const PORT: u16 = 5200;
 
@@ -22,7 +22,7 @@ async fn send_forged_request(gateway: SocketAddr) -> io::Result<Response> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -215,7 +215,7 @@ async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
     let document = std::fs::read_to_string(document).unwrap();
     let document = document
         .replace("gateway-east", "idle")
-        .replace("edge-gateway", "idle");
+        .replace("edge", "idle");
     let _idle = deployment.proxy("east", "idle", &document).await.unwrap();
     wait_for_status(&deployment, "the proxy connects", |status| {
         let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);

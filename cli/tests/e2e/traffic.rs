@@ -9,9 +9,10 @@ use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector};
 use torii_api_types::status::ProblemCode;
 use torii_api_types::traffic::{OutcomeCounts, TrafficLevel, TrafficQuery, TrafficReport};
 use torii_client::RestClient;
-use torii_local::{HttpProbe, LocalDeployment, route_with_header, wait_until};
+use torii_local::kuma::route_with_header;
+use torii_local::{HttpProbe, LocalDeployment, wait_until};
 
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_envoy, with_mesh_gateway};
 
 const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 
@@ -129,7 +130,7 @@ async fn settled_totals(deployment: &LocalDeployment, mark: u64) -> OutcomeCount
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn counters_match_client_across_change_and_restart() {
-    let options = with_envoy().nodes(1).zones(&["east"]);
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let before = settled_totals(&deployment, 1).await;
     let (sent, is_done) = (ClientCounts::default(), Cell::new(false));
@@ -166,7 +167,7 @@ async fn counters_match_client_across_change_and_restart() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn responses_of_envoy_are_counted_apart_by_route_and_backend() {
-    let options = with_envoy().nodes(1).zones(&["east"]);
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let before = settled_totals(&deployment, 1).await;
     let sent = ClientCounts::default();
@@ -223,7 +224,7 @@ async fn responses_of_envoy_are_counted_apart_by_route_and_backend() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
-    let deployment = LocalDeployment::start(with_envoy().zones(&["east"]))
+    let deployment = LocalDeployment::start(with_mesh_gateway().zones(&["east"]))
         .await
         .unwrap();
     let before = settled_totals(&deployment, 1).await;
@@ -287,10 +288,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port:
     let options = with_envoy().nodes(1).zones(&["east"]).without_gateways();
     let deployment = LocalDeployment::start(options).await.unwrap();
     let address = deployment.layout().zone_address(0);
-    let dataplane = torii_local::gateway_dataplane("edge", address).replace(
-        "edge-gateway",
-        "edge_kuma-demo_gateway\n      torii.io/gateway: kuma-demo/edge",
-    );
+    let dataplane = torii_local::gateway_dataplane("edge", address);
     deployment.apply(RESOURCES).await.unwrap();
     let _proxy = deployment.proxy("east", "edge", &dataplane).await.unwrap();
     for port in [8081, 8082] {

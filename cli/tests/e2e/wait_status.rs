@@ -4,9 +4,12 @@
 use std::collections::BTreeSet;
 
 use torii_api_types::status::WaitRequest;
-use torii_local::{HttpProbe, LocalDeployment, LocalError, gateway, route_with_header, wait_until};
+use torii_local::{
+    HttpProbe, LocalDeployment, LocalError, gateway, gateway_dataplane, kuma, route_with_header,
+    wait_until,
+};
 
-use crate::{DEADLINE, wait_for_change_header, with_envoy};
+use crate::{DEADLINE, wait_for_change_header, with_envoy, with_mesh_gateway};
 
 /// Asserts that a command exited with `code` and returns its standard error.
 #[track_caller]
@@ -47,19 +50,32 @@ async fn apply_change(
     deployment.torii(&["apply", "-f", "-", &wait], &route).await
 }
 
+/// Like [`apply_change`], for a MeshGateway. Unlike a Gateway, it needs no proxy in every zone.
+async fn apply_kuma_change(
+    deployment: &LocalDeployment,
+    value: &str,
+    wait: &str,
+) -> Result<String, LocalError> {
+    let wait = format!("--wait={wait}");
+    let route = kuma::route_with_header("x-change", value);
+    deployment.torii(&["apply", "-f", "-", &wait], &route).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    let output = apply_change(&deployment, "before", "60s").await.unwrap();
+    let output = apply_kuma_change(&deployment, "before", "60s")
+        .await
+        .unwrap();
     assert!(output.contains("east default/gateway-east"), "{output}");
     check_status(&deployment).await.unwrap();
 
     deployment.gateway("west").unwrap().kill9().await;
-    let stderr = expect_exit_code(3, apply_change(&deployment, "one", "15s").await);
+    let stderr = expect_exit_code(3, apply_kuma_change(&deployment, "one", "15s").await);
     assert!(
         stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
@@ -79,7 +95,7 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     deployment.wait_global_ready(0).await.unwrap();
     // `--wait` skips a zone that has not reconnected yet.
     wait_for_status(&deployment, "zone west, default/gateway-west: disconnected").await;
-    let stderr = expect_exit_code(3, apply_change(&deployment, "two", "15s").await);
+    let stderr = expect_exit_code(3, apply_kuma_change(&deployment, "two", "15s").await);
     assert!(
         stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
@@ -87,7 +103,9 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
 
     let delete = ["delete", "dataplane", "gateway-west"];
     deployment.torii_in("west", &delete, "").await.unwrap();
-    let output = apply_change(&deployment, "three", "60s").await.unwrap();
+    let output = apply_kuma_change(&deployment, "three", "60s")
+        .await
+        .unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&deployment).await.unwrap();
     deployment.stop().await;
@@ -96,18 +114,18 @@ async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn gracefully_stopped_gateway_is_not_expected() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     deployment.gateway("west").unwrap().stop().await;
-    let output = apply_change(&deployment, "one", "60s").await.unwrap();
+    let output = apply_kuma_change(&deployment, "one", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
     check_status(&deployment).await.unwrap();
     deployment.gateway("east").unwrap().stop().await;
     // The zone deregisters the gateway after a delay.
     wait_for_status(&deployment, "no gateway serves").await;
-    let stderr = expect_exit_code(3, apply_change(&deployment, "two", "5s").await);
+    let stderr = expect_exit_code(3, apply_kuma_change(&deployment, "two", "5s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
     expect_exit_code(3, check_status(&deployment).await);
     deployment.stop().await;
@@ -125,7 +143,7 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
         deployment.request("east", "/").await?;
         let top = deployment.torii(&["top", "routes"], "").await;
         let top = top.map_err(|error| error.to_string())?;
-        top.contains("edge-gateway-route").then_some(()).ok_or(top)
+        top.contains("web.kuma-demo").then_some(()).ok_or(top)
     })
     .await
     .unwrap();
@@ -197,13 +215,13 @@ async fn crashed_envoy_is_reported_as_disconnected() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unserved_listener_fails_every_wait() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let secure = format!(
         "{}    - {{port: 8443, protocol: HTTPS, tls: {{mode: TERMINATE, certificates: [{{secret: no-such-secret}}]}}}}\n",
-        gateway()
+        kuma::gateway()
     );
     for _ in 0..2 {
         let applied = deployment
@@ -237,11 +255,11 @@ async fn unserved_listener_fails_every_wait() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn shadowed_mesh_gateway_is_reported() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let second = gateway()
+    let second = kuma::gateway()
         .replace("name: edge-gateway", "name: second")
         .replace("port: 8080", "port: 8090");
     let applied = deployment
@@ -267,14 +285,11 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
         .await
         .unwrap();
     let address = deployment.layout().zone_address(0);
-    let other = |text: &str| text.replace("edge-gateway", "other-gateway");
+    let other = |text: &str| text.replace("edge", "other").replace("web", "other");
     let resources = route_with_header("x-change", "other");
     let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
     deployment.apply(&resources).await.unwrap();
-    let dataplane = format!(
-        "type: Dataplane\nmesh: default\nname: gateway-other\nnetworking:\n  address: {address}\n  gateway:\n    \
-         type: BUILTIN\n    tags: {{kuma.io/service: other-gateway}}\n"
-    );
+    let dataplane = other(&gateway_dataplane("gateway-other", address));
     let second = deployment.proxy("east", "gateway-other", &dataplane).await;
     let second = second.unwrap();
     let url = format!("http://{address}:8080/");
@@ -322,7 +337,10 @@ async fn listener_binds_without_new_change_once_port_is_free() {
         .unwrap();
     let address = deployment.layout().zone_address(0);
     let blocker = std::net::TcpListener::bind((address, 8090)).unwrap();
-    let conflicting = format!("{}    - {{port: 8090, protocol: HTTP}}\n", gateway());
+    let conflicting = format!(
+        "{}    - {{name: taken, port: 8090, protocol: HTTP}}\n",
+        gateway()
+    );
     let applied = deployment
         .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await;
@@ -387,7 +405,7 @@ async fn template_that_removes_listeners_fails_every_check() {
     }
     expect_exit_code(3, check_status(&deployment).await);
     expect_exit_code(3, apply_change(&deployment, "one", "60s").await);
-    let describe = ["describe", "meshgateway", "edge-gateway"];
+    let describe = ["describe", "gateway", "edge.kuma-demo"];
     let described = deployment.torii(&describe, "").await.unwrap();
     assert!(
         described.contains("the listener is not served"),
@@ -403,7 +421,7 @@ async fn template_that_removes_listeners_fails_every_check() {
             && line.contains("\"error\"")
             && line.contains("\"configuration\"")
     });
-    assert!(errors.is_some_and(|line| line.ends_with(" 2")), "{metrics}");
+    assert!(errors.is_some_and(|line| line.ends_with(" 3")), "{metrics}");
 
     let delete = ["delete", "proxytemplate", "all", "--wait"];
     deployment.torii(&delete, "").await.unwrap();
@@ -440,18 +458,21 @@ async fn crashed_sidecar_fails_only_changes_that_select_it() {
         output.ends_with("is served by: east default/gateway-east\n"),
         "{output}"
     );
-    let timeout = |source: &str| {
+    let timeout = |name: &str, source: &str| {
         format!(
-            "{{type: Timeout, name: {source}, sources: [{{match: {{kuma.io/service: {source}}}}}], \
+            "{{type: Timeout, name: connect-{name}, sources: [{{match: {{kuma.io/service: {source}}}}}], \
              destinations: [{{match: {{kuma.io/service: '*'}}}}], conf: {{connectTimeout: 3s}}}}"
         )
     };
     deployment
-        .apply_and_wait(&timeout("edge-gateway"))
+        .apply_and_wait(&timeout("edge", "edge_kuma-demo_gateway"))
         .await
         .unwrap();
     let apply = ["apply", "-f", "-", "--wait=2s"];
-    let stderr = expect_exit_code(3, deployment.torii(&apply, &timeout("worker")).await);
+    let stderr = expect_exit_code(
+        3,
+        deployment.torii(&apply, &timeout("worker", "worker")).await,
+    );
     assert!(stderr.contains("default/worker: disconnected"), "{stderr}");
     deployment.stop().await;
 }

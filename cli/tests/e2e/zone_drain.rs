@@ -15,12 +15,12 @@ fn resources(backend: std::net::SocketAddr) -> String {
 {{type: ExternalService, mesh: default, name: tcp, networking: {{address: '{backend}'}},
  tags: {{kuma.io/service: tcp, kuma.io/protocol: http}}}}
 ---
-{{type: MeshGatewayRoute, mesh: default, name: tcp, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}],
- conf: {{http: {{rules: [{{matches: [{{path: {{match: EXACT, value: /tcp}}}}],
-   backends: [{{destination: {{kuma.io/service: tcp}}}}]}}]}}}}}}
+{{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: tcp, namespace: kuma-demo}},
+ spec: {{parentRefs: [{{name: edge}}], rules: [{{matches: [{{path: {{type: Exact, value: /tcp}}}}],
+   backendRefs: [{{group: kuma.io, kind: ExternalService, name: tcp}}]}}]}}}}
 ---
-{{apiVersion: torii.io/v1alpha1, kind: GlobalTrafficPolicy, metadata: {{name: edge, namespace: default}},
- spec: {{targetRefs: [{{kind: MeshGateway, name: edge-gateway}}],
+{{apiVersion: torii.io/v1alpha1, kind: GlobalTrafficPolicy, metadata: {{name: edge, namespace: kuma-demo}},
+ spec: {{targetRefs: [{{kind: Gateway, name: edge}}],
    health: {{hosts: [{{hostname: foo.example.com, requires: [/, /tcp]}}]}}}}}}
 "
     )

@@ -32,6 +32,15 @@ impl fmt::Debug for StartupObserver {
     }
 }
 
+/// The kind of the deployment's gateway, which also decides the kind of its route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GatewayKind {
+    /// A Gateway with an HTTPRoute, as [`gateway`](crate::gateway) returns it.
+    Gateway,
+    /// A MeshGateway with a MeshGatewayRoute, from the module [`kuma`](crate::kuma).
+    MeshGateway,
+}
+
 /// Options of a local deployment.
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
@@ -54,6 +63,8 @@ pub struct LocalOptions {
     pub apps: bool,
     /// Whether each zone has a gateway (`torii dp run`).
     pub gateways: bool,
+    /// What those gateways serve.
+    pub gateway_kind: GatewayKind,
     /// Extra arguments for `torii global run`.
     pub global_arguments: Vec<String>,
     /// Extra environment variables for `torii global run`.
@@ -78,6 +89,7 @@ impl LocalOptions {
             zones: vec!["east".to_owned(), "west".to_owned()],
             apps: true,
             gateways: true,
+            gateway_kind: GatewayKind::Gateway,
             global_arguments: Vec::new(),
             global_environment: Vec::new(),
             zone_arguments: Vec::new(),
@@ -118,6 +130,13 @@ impl LocalOptions {
     #[must_use]
     pub fn without_gateways(mut self) -> Self {
         self.gateways = false;
+        self
+    }
+
+    /// Serves a MeshGateway instead of a Gateway.
+    #[must_use]
+    pub fn mesh_gateway(mut self) -> Self {
+        self.gateway_kind = GatewayKind::MeshGateway;
         self
     }
 

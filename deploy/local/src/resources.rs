@@ -1,4 +1,4 @@
-//! The demo's resources. Every release must accept these examples unchanged.
+//! The resources of a deployment: a Gateway, its HTTPRoute and the demo application.
 
 use std::net::Ipv4Addr;
 
@@ -7,69 +7,48 @@ pub(crate) const HOST: &str = "foo.example.com";
 /// Service of the demo application.
 pub(crate) const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 
-/// Returns the MeshGateway, which selects the gateway of every zone.
+/// Returns the Gateway `kuma-demo/edge`, which every zone serves. The text ends with its listeners.
 pub fn gateway() -> String {
     format!(
         "\
-type: MeshGateway
-mesh: default
-name: edge-gateway
-selectors:
-  - match:
-      kuma.io/service: edge-gateway
-conf:
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {{name: edge, namespace: kuma-demo}}
+spec:
+  gatewayClassName: torii-global
   listeners:
-    - port: 8080
-      protocol: HTTP
-      hostname: {HOST}
-      tags:
-        port: http-8080
+    - {{name: http, port: 8080, protocol: HTTP, hostname: {HOST}}}
 "
     )
 }
 
-/// Returns the MeshGatewayRoute, which sends all requests to the demo application.
+/// Returns the HTTPRoute `kuma-demo/web`, which sends all requests to the demo application.
 pub fn route() -> String {
-    route_with_filters("")
+    "\
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: web, namespace: kuma-demo}
+spec:
+  parentRefs: [{name: edge, sectionName: http}]
+  rules:
+    - matches: [{path: {type: PathPrefix, value: /}}]
+      backendRefs: [{name: demo-app, port: 5000}]
+"
+    .to_owned()
 }
 
 /// Returns the same route with a filter that sets a response header.
 pub fn route_with_header(name: &str, value: &str) -> String {
-    route_with_filters(&format!(
-        "
-        filters:
-          - responseHeader:
-              set:
-                - name: {name}
-                  value: \"{value}\""
-    ))
-}
-
-fn route_with_filters(filters: &str) -> String {
     format!(
-        "\
-type: MeshGatewayRoute
-mesh: default
-name: edge-gateway-route
-selectors:
-  - match:
-      kuma.io/service: edge-gateway
-      port: http-8080
-conf:
-  http:
-    rules:
-      - matches:
-          - path:
-              match: PREFIX
-              value: /{filters}
-        backends:
-          - destination:
-              kuma.io/service: {SERVICE}
-"
+        "{}      filters:
+        - type: ResponseHeaderModifier
+          responseHeaderModifier: {{set: [{{name: {name}, value: \"{value}\"}}]}}
+",
+        route()
     )
 }
 
-/// Returns the Dataplane of a zone's gateway.
+/// Returns the Dataplane of a proxy of the Gateway.
 pub fn gateway_dataplane(name: &str, address: Ipv4Addr) -> String {
     format!(
         "\
@@ -80,8 +59,7 @@ networking:
   address: {address}
   gateway:
     type: BUILTIN
-    tags:
-      kuma.io/service: edge-gateway
+    tags: {{torii.io/gateway: kuma-demo/edge, kuma.io/service: edge_kuma-demo_gateway}}
 "
     )
 }
@@ -110,6 +88,7 @@ mod tests {
     use torii_resource::format::universal;
 
     use super::*;
+    use crate::kuma;
 
     #[test]
     fn demo_resources_parse() {
@@ -119,6 +98,10 @@ mod tests {
             route(),
             route_with_header("x-demo", "two"),
             gateway_dataplane("gateway-east", address),
+            kuma::gateway(),
+            kuma::route(),
+            kuma::route_with_header("x-demo", "two"),
+            kuma::gateway_dataplane("gateway-east", address),
             app_dataplane("app-east", address, 5000),
         ];
         for text in texts {

@@ -14,8 +14,8 @@ use super::address_lock::AddressLock;
 use super::deployment::torii;
 use super::layout::path_arg;
 use super::{
-    HttpProbe, Layout, LocalDeployment, LocalError, LocalOptions, LocalZone, Server,
-    StartupObserver, gateway, proxy, resources, route, wait_until,
+    GatewayKind, HttpProbe, Layout, LocalDeployment, LocalError, LocalOptions, LocalZone, Server,
+    StartupObserver, kuma, proxy, resources, wait_until,
 };
 
 pub(super) async fn start(options: LocalOptions) -> Result<LocalDeployment, LocalError> {
@@ -58,7 +58,7 @@ pub(super) async fn start(options: LocalOptions) -> Result<LocalDeployment, Loca
         _address_lock: address_lock,
     };
     // From here on, an error drops the deployment, which stops the processes already started.
-    match bring_up(&deployment, &options.observer).await {
+    match bring_up(&deployment, options.gateway_kind, &options.observer).await {
         Ok(()) => Ok(deployment),
         Err(source) => Err(LocalError::StartupFailed {
             dir: deployment.keep_files().to_owned(),
@@ -69,6 +69,7 @@ pub(super) async fn start(options: LocalOptions) -> Result<LocalDeployment, Loca
 
 async fn bring_up(
     deployment: &LocalDeployment,
+    kind: GatewayKind,
     observer: &StartupObserver,
 ) -> Result<(), LocalError> {
     observer.step(&format!(
@@ -99,10 +100,10 @@ async fn bring_up(
     }
     for zone in &deployment.zones {
         start_app(deployment, zone, observer).await?;
-        start_gateway(deployment, zone, observer).await?;
+        start_gateway(deployment, zone, kind, observer).await?;
     }
     if deployment.zones.iter().any(|zone| zone.gateway.is_some()) {
-        apply_routes(deployment, observer).await?;
+        apply_routes(deployment, kind, observer).await?;
     }
     Ok(())
 }
@@ -149,6 +150,7 @@ async fn start_app(
 async fn start_gateway(
     deployment: &LocalDeployment,
     zone: &LocalZone,
+    kind: GatewayKind,
     observer: &StartupObserver,
 ) -> Result<(), LocalError> {
     let Some(server) = &zone.gateway else {
@@ -157,7 +159,10 @@ async fn start_gateway(
     let name = server.name();
     observer.step(&format!("starting {name}"));
     let address = deployment.layout.zone_address(zone.index);
-    let document = resources::gateway_dataplane(name, address);
+    let document = match kind {
+        GatewayKind::Gateway => resources::gateway_dataplane(name, address),
+        GatewayKind::MeshGateway => kuma::gateway_dataplane(name, address),
+    };
     write_private_file(&deployment.layout.file(&format!("{name}.yaml")), &document)?;
     let token_args = ["generate", "dataplane-token", "--dataplane-file", "-"];
     let token = torii(
@@ -174,11 +179,16 @@ async fn start_gateway(
 /// Applies the gateway and its route, then waits for a response through every gateway.
 async fn apply_routes(
     deployment: &LocalDeployment,
+    kind: GatewayKind,
     observer: &StartupObserver,
 ) -> Result<(), LocalError> {
-    observer.step("applying MeshGateway and MeshGatewayRoute");
+    observer.step("applying the gateway and its route");
+    let documents = match kind {
+        GatewayKind::Gateway => [resources::gateway(), resources::route()],
+        GatewayKind::MeshGateway => [kuma::gateway(), kuma::route()],
+    };
     let file = deployment.layout.file("gateway.yaml");
-    write_private_file(&file, &format!("{}---\n{}", gateway(), route()))?;
+    write_private_file(&file, &documents.join("---\n"))?;
     let apply = ["apply", "-f", &path_arg(&file), "--wait=60s"];
     if deployment.zones.iter().all(|zone| zone.app.is_some()) {
         deployment.torii(&apply, "").await?;

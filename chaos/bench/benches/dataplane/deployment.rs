@@ -22,7 +22,9 @@ pub(crate) struct Deployment<'a> {
 impl<'a> Deployment<'a> {
     pub(crate) fn start(run: &'a Run, binary: &Path) -> Fallible<Self> {
         eprintln!("starting {}", binary.display());
-        let options = LocalOptions::new(&run.current).binary(binary);
+        let options = LocalOptions::new(&run.current)
+            .mesh_gateway()
+            .binary(binary);
         let options = options.envoy(&run.envoy).nodes(1).zones(&[ZONE]);
         let local = run.runtime.block_on(LocalDeployment::start(options))?;
         Ok(Self { run, local })

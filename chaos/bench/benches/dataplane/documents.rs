@@ -52,7 +52,7 @@ pub(crate) fn services(count: usize, address: Ipv4Addr) -> (String, String) {
 
 /// Returns a listener for all hostnames, and `count` routes, of which each host has ten.
 pub(crate) fn hosts(count: usize) -> String {
-    let gateway = torii_local::gateway().replace(&format!("      hostname: {HOST}\n"), "");
+    let gateway = torii_local::kuma::gateway().replace(&format!("      hostname: {HOST}\n"), "");
     join(
         [gateway]
             .into_iter()

@@ -95,6 +95,7 @@ impl Fixture {
         let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
         let options = LocalOptions::new(&binary)
+            .mesh_gateway()
             .envoy(&envoy)
             .nodes(1)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));

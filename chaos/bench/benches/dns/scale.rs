@@ -75,6 +75,7 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         env_number("TORII_BENCH_PROXIES", 1_000).min(names / SERVICES_PER_GROUP * GROUP_SIZE);
     let binary = torii_testing::torii_binary();
     let mut options = LocalOptions::new(&binary)
+        .mesh_gateway()
         .nodes(1)
         .zones(&[ZONE])
         .without_gateways();

@@ -51,7 +51,7 @@ impl Fleet {
         (real, simulated): (usize, usize),
         routes: usize,
     ) -> Fallible<Self> {
-        let options = LocalOptions::new(&torii_testing::torii_binary());
+        let options = LocalOptions::new(&torii_testing::torii_binary()).mesh_gateway();
         let mut options = options.binary(binary).nodes(1).without_gateways();
         options.apps = false;
         options.zones = (0..real).map(|index| format!("real-{index}")).collect();
@@ -70,7 +70,10 @@ impl Fleet {
         };
         fleet.register(simulated).await?;
         let routes = (0..routes).map(|index| route(index, &format!("/route/{index}")));
-        let documents: Vec<_> = [torii_local::gateway()].into_iter().chain(routes).collect();
+        let documents: Vec<_> = [torii_local::kuma::gateway()]
+            .into_iter()
+            .chain(routes)
+            .collect();
         fleet.apply(documents.join("---\n")).await?;
         fleet.wait_for_real(&fleet.change().await?).await?;
         fleet.suspend().await?;

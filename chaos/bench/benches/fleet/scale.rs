@@ -305,7 +305,9 @@ impl Site {
         nodes: usize,
         routes_per_host: usize,
     ) -> Fallible<Self> {
-        let options = LocalOptions::new(&torii_testing::torii_binary()).binary(binary);
+        let options = LocalOptions::new(&torii_testing::torii_binary())
+            .mesh_gateway()
+            .binary(binary);
         let options = options.envoy(&torii_testing::envoy()).nodes(nodes);
         let local = LocalDeployment::start(options.zones(&[ZONE]).without_gateways()).await?;
         let (address, port) = local.layout().app_address(0);

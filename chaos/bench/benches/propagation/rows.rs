@@ -245,7 +245,7 @@ pub(crate) fn run_baseline(
 fn render_snapshot(state: RouteState, other_routes: usize) -> Result<XdsSnapshot, Box<dyn Error>> {
     let mut documents = vec![
         "type: Mesh\nname: default\n".to_owned(),
-        torii_local::gateway(),
+        torii_local::kuma::gateway(),
         state.document(),
         format!(
             "type: Dataplane\nmesh: default\nname: floor\nnetworking:\n  address: {BASELINE_ADDRESS}\n  gateway:\n    type: BUILTIN\n    \

@@ -41,6 +41,7 @@ impl<'a> Bench<'a> {
         let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
         let current = torii_testing::torii_binary();
         let mut options = LocalOptions::new(&current)
+            .mesh_gateway()
             .binary(binary)
             .envoy(&envoy)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));

@@ -18,7 +18,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) async fn start(api: RouteApi, routes: usize) -> BenchResult<(LocalDeployment, Server)> {
     let binary = std::env::var_os("TORII_BENCH_BINARY");
     let binary = binary.map_or_else(torii_testing::torii_binary, PathBuf::from);
-    let options = LocalOptions::new(&binary).envoy(&torii_testing::envoy());
+    let options = LocalOptions::new(&binary)
+        .mesh_gateway()
+        .envoy(&torii_testing::envoy());
     let options = options.nodes(1).zones(&[ZONE]).without_gateways();
     let deployment = LocalDeployment::start(options).await?;
     let (address, port) = deployment.layout().app_address(0);

@@ -19,6 +19,7 @@ const ROUTES: usize = 500;
 pub(crate) fn measure_zone(runtime: &Runtime, envoy: &Path) -> Result<[f64; 2], Box<dyn Error>> {
     let binary = torii_testing::torii_binary();
     let options = LocalOptions::new(&binary)
+        .mesh_gateway()
         .envoy(envoy)
         .nodes(1)
         .zones(&["east"]);

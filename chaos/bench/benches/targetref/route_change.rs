@@ -59,6 +59,7 @@ impl Gateway {
     async fn start(route: RouteFn, policies: Vec<Value>) -> BenchResult<Self> {
         let envoy = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let options = LocalOptions::new(&torii_testing::torii_binary())
+            .mesh_gateway()
             .envoy(&torii_agent::find_envoy(envoy.as_deref())?)
             .nodes(1)
             .zones(&[ZONE]);

@@ -100,6 +100,7 @@ impl Fixture {
     async fn start(gateways: usize) -> Result<Self, Box<dyn Error>> {
         let binary = torii_testing::torii_binary();
         let mut options = LocalOptions::new(&binary)
+            .mesh_gateway()
             .nodes(1)
             .zones(&[ZONE])
             .without_gateways();

@@ -11,6 +11,7 @@ use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
 use torii_local::LocalDeployment;
 
 const ROUTES_PATH: &str = "/meshes/default/meshgatewayroutes";
+const HTTP_ROUTES_PATH: &str = "/httproutes";
 const DATAPLANES_PATH: &str = "/meshes/default/dataplanes";
 /// Longer than an election, but shorter than a node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -76,6 +77,14 @@ impl Rest {
             token: target.token.unwrap().expose().to_owned(),
             collection: ROUTES_PATH,
             timeout: REQUEST_TIMEOUT,
+        }
+    }
+
+    /// Makes the client read and write HTTPRoutes instead of MeshGatewayRoutes.
+    pub(crate) fn for_http_routes(self) -> Self {
+        Self {
+            collection: HTTP_ROUTES_PATH,
+            ..self
         }
     }
 

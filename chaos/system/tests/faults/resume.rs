@@ -28,7 +28,7 @@ pub(crate) fn digest_mismatches<'a>(servers: impl Iterator<Item = &'a Server>) -
 /// Returns routes of a gateway that has no proxies.
 fn routes(numbers: std::ops::Range<usize>, prefix: &str) -> String {
     let route = |number| {
-        RouteApi::MeshGatewayRoute.route(&RouteSpec {
+        RouteApi::HTTPRoute.route(&RouteSpec {
             name: &format!("route-{number}"),
             gateway: "unused",
             hostname: "example.com",
@@ -111,7 +111,7 @@ async fn connect_gateway_through_proxy(deployment: &LocalDeployment) -> FaultPro
 fn served_routes() -> String {
     let route = |number| {
         let route = route_with_header("x-route", "served");
-        let route = route.replace("edge-gateway-route", &format!("served-{number}"));
+        let route = route.replace("name: web", &format!("name: served-{number}"));
         route.replace("value: /", &format!("value: /served-{number}"))
     };
     Vec::from_iter((0..300).map(route)).join("---\n")
@@ -137,7 +137,7 @@ async fn restarted_zone_exchanges_only_changes_with_another_node_and_its_gateway
         .torii_in(ZONE, &["apply", "-f", "-"], &dataplanes(0..200))
         .await
         .unwrap();
-    wait_until_equal(&deployment, "meshgatewayroutes", 300).await;
+    wait_until_equal(&deployment, "httproutes", 300).await;
     wait_until_equal(&deployment, "dataplanes", 200).await;
     deployment.wait_for_proxies().await.unwrap();
     let [_, configured] = xds.bytes();
@@ -155,19 +155,19 @@ async fn restarted_zone_exchanges_only_changes_with_another_node_and_its_gateway
         .unwrap();
     zone.kill9().await;
     deployment
-        .torii(&["delete", "meshgatewayroute", "route-0"], "")
+        .torii(&["delete", "httproute", "route-0.shop"], "")
         .await
         .unwrap();
     deployment.apply(&routes(295..302, "/after")).await.unwrap();
     let second = connect_through_proxy(&deployment, 1, 15_686).await;
     zone.start().await.unwrap();
-    wait_until_equal(&deployment, "meshgatewayroutes", 301).await;
+    wait_until_equal(&deployment, "httproutes", 301).await;
     wait_until_equal(&deployment, "dataplanes", 201).await;
     deployment.wait_for_proxies().await.unwrap();
     let resumed = second.bytes();
     println!("bytes sent and received by the zone: {full:?} in full, {resumed:?} resumed");
     assert!(resumed[0] * 3 < full[0] && resumed[1] * 10 < full[1]);
-    let route = ["get", "meshgatewayroute", "route-295", "-o", "json"];
+    let route = ["get", "httproute", "route-295.shop", "-o", "json"];
     let route = deployment.torii_in(ZONE, &route, "").await.unwrap();
     assert!(route.contains("/after"), "{route}");
     let reconfigured = xds.bytes()[1] - configured;
@@ -198,17 +198,17 @@ async fn digest_finds_and_repairs_a_skipped_deletion() {
         .torii_in(ZONE, &["apply", "-f", "-"], &dataplanes(0..3))
         .await
         .unwrap();
-    wait_until_equal(&deployment, "meshgatewayroutes", 40).await;
+    wait_until_equal(&deployment, "httproutes", 40).await;
 
     zone.stop().await;
     deployment
-        .torii(&["delete", "meshgatewayroute", "route-7"], "")
+        .torii(&["delete", "httproute", "route-7.shop"], "")
         .await
         .unwrap();
     let failpoints = format!("{FREQUENT_DIGESTS};{SKIPPED_DELETION}=1*return");
     zone.set_variable("FAILPOINTS", Some(&failpoints));
     zone.start().await.unwrap();
-    wait_until_equal(&deployment, "meshgatewayroutes", 39).await;
+    wait_until_equal(&deployment, "httproutes", 39).await;
     wait_until_equal(&deployment, "dataplanes", 3).await;
 
     let mismatches = digest_mismatches(deployment.servers());
@@ -218,7 +218,7 @@ async fn digest_finds_and_repairs_a_skipped_deletion() {
     );
     let counted = counted_mismatches(&deployment, deployment.layout().zone_address(0)).await;
     assert!(
-        counted.starts_with("torii_zone_global_") && counted.ends_with("\"MeshGatewayRoute\"} 1"),
+        counted.starts_with("torii_zone_global_") && counted.ends_with("\"HTTPRoute\"} 1"),
         "{counted}"
     );
 

@@ -23,6 +23,10 @@ pub(crate) const ZONES: [&str; 2] = ["east", "west"];
 /// Per zone, the service that the changing route uses in turns. Each zone also runs a service with
 /// its own name, to which a fixed route leads. A backend responds with the name of its service.
 pub(crate) const ALTERNATING_SERVICES: [&str; 2] = ["blue", "green"];
+/// The namespace of the Gateway `edge`, its routes and their Services.
+pub(crate) const NAMESPACE: &str = "site";
+/// The `kuma.io/service` tag of the Gateway's proxies.
+pub(crate) const GATEWAY_SERVICE: &str = "edge_site_gateway";
 pub(crate) const INGRESS_PORT: u16 = 10_001;
 
 /// The kinds of proxy that each zone runs.
@@ -235,23 +239,29 @@ pub(crate) fn mesh(name: &str, lifetime: &str) -> Value {
     json!({"type": "Mesh", "name": name, "mtls": {"enabledBackend": "ca", "backends": [backend]}})
 }
 
-/// Returns a route of both gateways from the path `/NAME` to a service.
+/// Returns the `kuma.io/service` tag under which Dataplanes offer a Service of the site.
+pub(crate) fn service_tag(service: &str) -> String {
+    format!("{service}_{NAMESPACE}_svc_80")
+}
+
+/// Returns an HTTPRoute of the Gateway from the path `/NAME` to a Service.
 pub(crate) fn route(name: &str, service: &str) -> Value {
     json!({
-        "type": "MeshGatewayRoute", "mesh": "default", "name": name,
-        "selectors": [{"match": {"kuma.io/service": "edge-gateway"}}],
-        "conf": {"http": {"rules": [{
-            "matches": [{"path": {"match": "EXACT", "value": format!("/{name}")}}],
-            "backends": [{"destination": {"kuma.io/service": service}}],
-        }]}},
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+        "metadata": {"name": name, "namespace": NAMESPACE},
+        "spec": {"parentRefs": [{"name": "edge"}], "rules": [{
+            "matches": [{"path": {"type": "Exact", "value": format!("/{name}")}}],
+            "backendRefs": [{"name": service, "port": 80}],
+        }]},
     })
 }
 
 fn resources() -> Vec<Value> {
+    let listener = json!({"name": "http", "port": 8080, "protocol": "HTTP"});
     let gateway = json!({
-        "type": "MeshGateway", "mesh": "default", "name": "edge-gateway",
-        "selectors": [{"match": {"kuma.io/service": "edge-gateway"}}],
-        "conf": {"listeners": [{"port": 8080, "protocol": "HTTP"}]},
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+        "metadata": {"name": "edge", "namespace": NAMESPACE},
+        "spec": {"gatewayClassName": "torii-global", "listeners": [listener]},
     });
     let mut resources = vec![mesh("default", "720h"), gateway];
     resources.extend(ZONES.map(|zone| route(zone, zone)));
@@ -277,14 +287,15 @@ fn proxy_resource(
     };
     match role {
         ProxyRole::Gateway => {
-            let gateway = json!({"type": "BUILTIN", "tags": {"kuma.io/service": "edge-gateway"}});
+            let tags = json!({"torii.io/gateway": "site/edge", "kuma.io/service": GATEWAY_SERVICE});
+            let gateway = json!({"type": "BUILTIN", "tags": tags});
             dataplane(json!({"address": address, "gateway": gateway}))
         }
         ProxyRole::Sidecar => {
             let inbound = services(zone).map(|(service, port)| {
                 json!({
                     "port": port + 100, "servicePort": port, "serviceAddress": address,
-                    "tags": {"kuma.io/service": service, "kuma.io/protocol": "http"},
+                    "tags": {"kuma.io/service": service_tag(service), "kuma.io/protocol": "http"},
                 })
             });
             dataplane(json!({"address": address, "inbound": inbound}))

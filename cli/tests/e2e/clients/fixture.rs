@@ -13,7 +13,7 @@ use torii_testing::delay_relay::DelayRelay;
 
 use super::client::tools_dir;
 use super::services::{self, WebService};
-use crate::{wait_for_port, with_envoy};
+use crate::{wait_for_port, with_mesh_gateway};
 
 const NGINX_PORT: u16 = 8180;
 /// Forwards to gateway port 8080 with a delay.
@@ -36,7 +36,7 @@ pub(super) struct ClientFixture {
 impl ClientFixture {
     /// Starts the deployment with extra arguments for `torii zone run`.
     pub(super) async fn start(extra_routes: &str) -> Self {
-        let mut options = with_envoy().nodes(1).zones(&["east"]);
+        let mut options = with_mesh_gateway().nodes(1).zones(&["east"]);
         options.apps = false;
         let deployment = LocalDeployment::start(options).await.unwrap();
         let address = deployment.layout().zone_address(0);

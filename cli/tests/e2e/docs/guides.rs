@@ -8,7 +8,7 @@ use torii_local::{LocalDeployment, LocalOptions};
 use crate::examples::runner::{ExampleRunner, find_files, repository_root};
 use crate::examples::stop_deployment;
 use crate::transparent_proxy::rerun_in_namespace;
-use crate::with_envoy;
+use crate::with_mesh_gateway;
 
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
 const GLOBAL_TRAFFIC_PAGE: &str = "docs/guides/traffic/global-traffic.md";
@@ -41,7 +41,7 @@ macro_rules! guides {
             #[tokio::test(flavor = "multi_thread")]
             #[ignore = "needs Envoy, curl, openssl"]
             async fn $name() {
-                run_guide(concat!("docs/guides/", $page), $deployment(with_envoy())).await;
+                run_guide(concat!("docs/guides/", $page), $deployment(with_mesh_gateway())).await;
             }
         )*
     };
@@ -95,21 +95,21 @@ guides! {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl"]
 async fn kuma_tutorial() {
-    run_guide(KUMA_TUTORIAL, two_zones(with_envoy())).await;
+    run_guide(KUMA_TUTORIAL, two_zones(with_mesh_gateway())).await;
 }
 
 /// This tutorial uses deploy/examples/rollout.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl"]
 async fn rollout_tutorial() {
-    run_guide(ROLLOUT_TUTORIAL, one_zone(with_envoy())).await;
+    run_guide(ROLLOUT_TUTORIAL, one_zone(with_mesh_gateway())).await;
 }
 
 /// This guide runs PowerDNS with the configuration in deploy/examples/global-traffic.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl, PowerDNS"]
 async fn global_traffic() {
-    run_guide(GLOBAL_TRAFFIC_PAGE, two_zones(with_envoy())).await;
+    run_guide(GLOBAL_TRAFFIC_PAGE, two_zones(with_mesh_gateway())).await;
 }
 
 /// This guide needs no deployment. It uses deploy/examples/route-tests.
@@ -147,7 +147,7 @@ fn guides_show_edge_policies_as_in_their_files() {
 #[ignore = "needs Envoy, root, nftables, curl"]
 async fn transparent_proxy() {
     const IN_NAMESPACE_ENV: &str = "TORII_TEST_DOCS_INSIDE";
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     if std::env::var_os(IN_NAMESPACE_ENV).is_some() {
         run_guide(TRANSPARENT_PROXY_PAGE, one_zone(options)).await;
     } else {

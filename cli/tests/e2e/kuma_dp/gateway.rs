@@ -2,7 +2,8 @@
 //! xDS.
 
 use serde_json::Value;
-use torii_local::{LocalDeployment, route_with_header, wait_until};
+use torii_local::kuma::route_with_header;
+use torii_local::{LocalDeployment, wait_until};
 
 use super::{
     PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_deployment, start_envoy,

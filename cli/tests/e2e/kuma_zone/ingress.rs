@@ -10,7 +10,8 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tonic::Streaming;
-use torii_local::{LocalDeployment, route, wait_until};
+use torii_local::kuma::route;
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::config::core::v3::ControlPlane;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -20,7 +21,7 @@ use torii_proto::kuma::mesh::v1alpha1::{KumaResource, ZoneIngress, kuma_resource
 use torii_resource::name::hashed;
 
 use super::{FakeKumaZone, WRAPPER_TYPE_URL, ZONE, connect, decode_resource, stream_request};
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const KIND: &str = "ZoneIngress";
 const TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.ZoneIngress";
@@ -32,7 +33,7 @@ const MESH: &str = "{type: Mesh, name: default, mtls: {enabledBackend: ca, backe
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn kuma_and_torii_zones_exchange_zone_ingresses() {
-    let options = with_envoy();
+    let options = with_mesh_gateway();
     let mut options = options.nodes(1).zones(&[TORII_ZONE]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
     let deployment = LocalDeployment::start(options).await.unwrap();

@@ -4,10 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use http::{HeaderName, Method, Request};
-use torii_local::{HttpProbe, LocalDeployment, ProbeResponse, gateway, wait_until};
+use torii_local::kuma::gateway;
+use torii_local::{HttpProbe, LocalDeployment, ProbeResponse, wait_until};
 
 use super::backend::Backend;
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 /// The demo application's service, which a test backend implements here.
 pub(super) const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
@@ -23,7 +24,7 @@ pub(super) struct PolicyFixture {
 
 impl PolicyFixture {
     pub(super) async fn start(zones: &[&str]) -> Self {
-        let mut options = with_envoy().nodes(1).zones(zones);
+        let mut options = with_mesh_gateway().nodes(1).zones(zones);
         options.apps = false;
         let deployment = LocalDeployment::start(options).await.unwrap();
         let address = SocketAddr::from((deployment.layout().zone_address(0), 5000));

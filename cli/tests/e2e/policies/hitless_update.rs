@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use torii_local::{gateway, route_with_header, wait_until};
+use torii_local::kuma::{gateway, route_with_header};
+use torii_local::wait_until;
 
 use super::fixture::{PolicyFixture, SERVICE, TCP_PORT, route};
 use crate::DEADLINE;

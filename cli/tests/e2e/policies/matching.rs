@@ -1,7 +1,8 @@
 //! Policy matching. Each policy injects a distinct status code, so the response shows which one
 //! applied.
 
-use torii_local::{gateway, wait_until};
+use torii_local::kuma::gateway;
+use torii_local::wait_until;
 
 use super::fixture::{PolicyFixture, SERVICE, route};
 use crate::DEADLINE;

@@ -9,7 +9,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use torii_api_types::plan::{PlanEffects, Replay};
 use torii_api_types::traffic::TrafficQuery;
-use torii_local::{LocalDeployment, gateway, gateway_dataplane, wait_until};
+use torii_local::kuma::{gateway, gateway_dataplane};
+use torii_local::{LocalDeployment, wait_until};
 use torii_system_tests::route_api::{RouteApi, RouteSpec, external_service, selector};
 use torii_testing::{Client, serve_http};
 
@@ -17,7 +18,7 @@ use super::{Output, torii};
 use crate::kuma_fixtures::load_fixture;
 use crate::kuma_zone::FakeKumaZone;
 use crate::recorded::{message, messages};
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 /// The Kuma zone is `east`.
 const ZONES: [&str; 2] = ["north", "west"];
@@ -125,7 +126,7 @@ impl Fixture {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn plan_shows_effects_on_gateways_and_real_requests() {
-    let mut options = with_envoy().nodes(1).zones(&ZONES);
+    let mut options = with_mesh_gateway().nodes(1).zones(&ZONES);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), "east".to_owned()];
     let fixture = Fixture {
         deployment: LocalDeployment::start(options).await.unwrap(),

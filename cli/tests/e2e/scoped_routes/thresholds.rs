@@ -9,7 +9,7 @@ use torii_local::{HttpProbe, LocalDeployment, wait_until};
 use torii_system_tests::route_api::{RouteApi, RouteSpec, external_service};
 
 use super::{BackgroundClient, GATEWAY, NO_ROUTE, many_hosts, marker_at, route, wait_for_markers};
-use crate::{DEADLINE, with_envoy};
+use crate::{DEADLINE, with_mesh_gateway};
 
 const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 const HOST: &str = "shop.example.org";
@@ -95,7 +95,7 @@ async fn check_old_connection(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn requests_succeed_while_gateway_crosses_thresholds() {
-    let options = with_envoy().nodes(1).zones(&["east"]);
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = Arc::new(LocalDeployment::start(options).await.unwrap());
     let apply = async |yaml: &str| drop(deployment.apply_and_wait(yaml).await.unwrap());
     let delete = async |name: &str| {
@@ -177,7 +177,7 @@ async fn wait_for_table(deployment: &LocalDeployment, proxy: &str, prefix: &str,
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn requests_succeed_while_host_is_split_by_path() {
-    let options = with_envoy().nodes(1).zones(&["east"]);
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = Arc::new(LocalDeployment::start(options).await.unwrap());
     let apply = async |yaml: &str| drop(deployment.apply_and_wait(yaml).await.unwrap());
     let delete = async |name: &str| {
@@ -250,7 +250,10 @@ fn http_route(name: &str, prefixes: &[String], is_canary: bool) -> String {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn requests_succeed_while_host_of_gateway_api_changes_form() {
-    let options = with_envoy().nodes(1).zones(&["east"]).without_gateways();
+    let options = with_mesh_gateway()
+        .nodes(1)
+        .zones(&["east"])
+        .without_gateways();
     let deployment = Arc::new(LocalDeployment::start(options).await.unwrap());
     let (address, port) = deployment.layout().app_address(0);
     let resources = format!(

@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use torii_local::{LocalDeployment, wait_until};
 
 use super::RATE_LIMIT;
-use crate::with_envoy;
+use crate::with_mesh_gateway;
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy");
 /// Time for a condition. An error ratio may have to outweigh five minutes of earlier traffic.
@@ -34,7 +34,7 @@ conf:
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-telemetry`"]
 async fn dashboard_queries_return_data_and_alerts_fire() {
-    let deployment = LocalDeployment::start(with_envoy()).await.unwrap();
+    let deployment = LocalDeployment::start(with_mesh_gateway()).await.unwrap();
     let _prometheus = start_prometheus(&deployment);
     // At a constant rate. Failing requests are retried, so in sequence they would take minutes to
     // outweigh the successful ones.
@@ -58,7 +58,7 @@ async fn check(deployment: &LocalDeployment) {
     let dashboard = fs::read_to_string(format!("{DEPLOY}/grafana/torii.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     // The panels about changes show data only after a change, and one after a rejected change.
-    let changed = torii_local::route_with_header("x-change", "1");
+    let changed = torii_local::kuma::route_with_header("x-change", "1");
     deployment.apply_and_wait(&changed).await.unwrap();
     for alert in [
         "ToriiGatewayErrors",

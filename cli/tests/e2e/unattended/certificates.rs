@@ -6,10 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use tokio::process::Command;
-use torii_local::wait_until;
+use torii_local::{LocalDeployment, wait_until};
 
-use super::start;
-use crate::DEADLINE;
+use crate::{DEADLINE, with_mesh_gateway};
 
 const GATEWAYS: &str = "\
 type: MeshGateway
@@ -29,7 +28,8 @@ spec:
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl"]
 async fn certificate_is_served_once_it_is_valid() {
-    let deployment = start().await;
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
+    let deployment = LocalDeployment::start(options).await.unwrap();
     let (address, file) = (
         deployment.layout().zone_address(0),
         deployment.layout().file("site.crt"),

@@ -69,9 +69,9 @@ async fn gateway_sheds_load_instead_of_being_killed() {
     let resources = format!(
         "{{type: ExternalService, mesh: default, name: slow, tags: {{kuma.io/service: slow, kuma.io/protocol: http}}, \
          networking: {{address: '{address}:5999'}}}}\n---\n\
-         {{type: MeshGatewayRoute, mesh: default, name: slow, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}], \
-         conf: {{http: {{rules: [{{matches: [{{path: {{match: EXACT, value: /slow}}}}], \
-         backends: [{{destination: {{kuma.io/service: slow}}}}]}}]}}}}}}\n---\n{}",
+         {{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: slow, namespace: kuma-demo}}, \
+         spec: {{parentRefs: [{{name: edge}}], rules: [{{matches: [{{path: {{type: Exact, value: /slow}}}}], \
+           backendRefs: [{{group: kuma.io, kind: ExternalService, name: slow}}]}}]}}}}\n---\n{}",
         route_with_header("x-change", "limited")
     );
     gateway.kill9().await;

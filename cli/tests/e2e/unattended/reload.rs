@@ -62,7 +62,7 @@ async fn expect_notification(socket: &UnixDatagram, expected: &str) {
 async fn rotate_log(deployment: &LocalDeployment, pid: &str) {
     let file = deployment.layout().file("access.log");
     let policy = format!(
-        "{{type: MeshAccessLog, mesh: default, name: file, spec: {{targetRef: {{kind: MeshGateway, name: edge-gateway}}, \
+        "{{type: MeshAccessLog, mesh: default, name: file, spec: {{targetRef: {{kind: MeshGateway, name: edge.kuma-demo}}, \
          to: [{{targetRef: {{kind: Mesh}}, default: {{backends: [{{type: File, file: {{path: {file:?}}}}}]}}}}]}}}}"
     );
     deployment.apply_and_wait(&policy).await.unwrap();
@@ -135,7 +135,7 @@ async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
 
     // The last worker deregisters the gateway, as the first one would.
     gateway.stop().await;
-    wait_for_output(&deployment, &["status"], "no gateway serves").await;
+    wait_for_output(&deployment, &["status"], "no proxy of Gateway").await;
     deployment.stop().await;
 }
 

@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use torii_local::{LocalDeployment, route_with_header, wait_until};
+use torii_local::kuma::route_with_header;
+use torii_local::{LocalDeployment, wait_until};
 use torii_testing::serve_http;
 
-use super::{start, wait_for_log, wait_for_output};
-use crate::{DEADLINE, wait_for_change_header};
+use super::{wait_for_log, wait_for_output};
+use crate::{DEADLINE, wait_for_change_header, with_mesh_gateway};
 
 /// A filter that Envoy rejects, because its script has a syntax error.
 const INVALID_PATCH: &str = "\
@@ -58,7 +59,9 @@ async fn change(deployment: &LocalDeployment, value: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn gateway_starts_without_zone_until_its_token_is_revoked() {
-    let deployment = start().await;
+    // The first patch of a Gateway changes the form of its route tables, which rules out the fallback.
+    let options = with_mesh_gateway().nodes(1).zones(&["east"]);
+    let deployment = LocalDeployment::start(options).await.unwrap();
     let (gateway, zone) = (
         deployment.gateway("east").unwrap(),
         &deployment.zone("east").unwrap().control_plane,

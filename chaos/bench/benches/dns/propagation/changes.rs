@@ -174,7 +174,7 @@ impl Fixture {
     ) -> Result<f64, Box<dyn Error>> {
         let client = self.deployment.client()?;
         let value = change.to_string();
-        let route = torii_local::route_with_header("x-change", &value);
+        let route = torii_local::kuma::route_with_header("x-change", &value);
         let write = async {
             client.apply(route, |n, _| n.to_string()).await?;
             Ok(())

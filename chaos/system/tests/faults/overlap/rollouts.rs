@@ -23,6 +23,7 @@ use crate::site::{self, ZONES};
 use crate::workload::BrokenPromise;
 
 const ROUTE: &str = "staged";
+const STORED_NAME: &str = "staged.site";
 const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 /// The time from the start of an episode at which its faults are active.
 const ABORT_DELAY: Duration = Duration::from_millis(2_500);
@@ -200,7 +201,7 @@ impl<'a> Rollouts<'a> {
         self.allowed.send_modify(|allowed| allowed[1] = candidate);
         let mut document = route(candidate);
         // The same change would not start again.
-        document["labels"] = json!({"rollout": self.started.to_string()});
+        document["metadata"]["labels"] = json!({"rollout": self.started.to_string()});
         let strategy = if ending == RolloutPhase::Completed {
             "short"
         } else {
@@ -227,7 +228,7 @@ impl<'a> Rollouts<'a> {
     }
 
     async fn stored(&self) -> Version {
-        let get = ["get", "meshgatewayroute", ROUTE, "-o", "yaml"];
+        let get = ["get", "httproute", STORED_NAME, "-o", "yaml"];
         version_in(&self.nemesis.site.deployment.torii(&get, "").await.unwrap())
     }
 
@@ -238,7 +239,11 @@ impl<'a> Rollouts<'a> {
             let page = repeat(|| self.rest.audit(after)).await;
             for record in page.records {
                 after = record.revision;
-                if record.changes.iter().any(|change| change.key.name == ROUTE) {
+                if record
+                    .changes
+                    .iter()
+                    .any(|change| change.key.name == STORED_NAME)
+                {
                     revisions.push(after);
                 }
             }
@@ -259,10 +264,10 @@ async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(send: impl Fn() -
 
 pub(super) fn route(version: Version) -> Value {
     let mut route = site::route(ROUTE, ZONES[0]);
-    let rule = &mut route["conf"]["http"]["rules"][0];
+    let rule = &mut route["spec"]["rules"][0];
     if let Some(number) = version {
         let redirect = json!({"scheme": "http", "hostname": format!("change-{number}.example.com"), "statusCode": 302});
-        *rule = json!({"matches": rule["matches"], "filters": [{"redirect": redirect}]});
+        *rule = json!({"matches": rule["matches"], "filters": [{"type": "RequestRedirect", "requestRedirect": redirect}]});
     } else {
         rule["matches"][0]["path"]["value"] = "/moved".into();
     }

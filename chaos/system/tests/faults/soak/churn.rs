@@ -14,6 +14,7 @@ use torii_client::{ClientError, RestClient};
 use torii_local::wait_until;
 use torii_resource::registry;
 use torii_system_tests::raw_client::Port;
+use torii_system_tests::route_api::{RouteApi, RouteSpec};
 use torii_testing::ConnectionFault;
 
 use super::simulated_proxy::SimulatedProxy;
@@ -95,8 +96,14 @@ impl Round<'_> {
         let service = |name: &str| json!([{"match": {"kuma.io/service": name}}]);
         let tls = json!({"mode": "TERMINATE", "certificates": [{"secret": name}]});
         let listener = json!({"port": 8443, "protocol": "HTTPS", "hostname": hostname, "tls": tls});
-        let mut route = site::route(&name, &self.service());
-        (route["mesh"], route["selectors"]) = (json!(mesh), service(&name));
+        let mut route = RouteApi::MeshGatewayRoute.route(&RouteSpec {
+            name: &name,
+            gateway: &name,
+            hostname: &hostname,
+            prefix: "/",
+            backend: &self.service(),
+        });
+        route["mesh"] = json!(mesh);
         let mut resources = vec![
             json!({"type": "Secret", "mesh": mesh, "name": name, "data": STANDARD.encode(pem)}),
             json!({
@@ -106,7 +113,8 @@ impl Round<'_> {
             route,
             json!({
                 "type": "Timeout", "mesh": "default", "name": self.name("timeout"),
-                "sources": service("edge-gateway"), "destinations": service(&self.name("route-0")),
+                "sources": service(site::GATEWAY_SERVICE),
+                "destinations": service(&site::service_tag(&self.name("route-0"))),
                 "conf": {"connectTimeout": "3s"},
             }),
         ];

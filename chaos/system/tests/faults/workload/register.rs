@@ -38,7 +38,8 @@ struct State {
 impl Register {
     /// Returns the route, which is written to each global node in turn.
     pub(super) fn route(site: &TwoZoneSite) -> Self {
-        Self::new(Rest::for_deployment(&site.deployment), None)
+        let rest = Rest::for_deployment(&site.deployment);
+        Self::new(rest.for_http_routes(), None)
     }
 
     /// Returns a Dataplane without a proxy, which is written to a zone.
@@ -136,26 +137,27 @@ impl Register {
     fn name(&self) -> String {
         match self.zone {
             Some(zone) => format!("changing-{}", ZONES[zone]),
-            None => CHANGING_ROUTE.to_owned(),
+            None => format!("{CHANGING_ROUTE}.{}", site::NAMESPACE),
         }
     }
 
     fn resource(&self, change: u64) -> Value {
         let value = change.to_string();
-        let mut resource = if self.zone.is_some() {
+        let labels = json!({CHANGE_HEADER: value});
+        if self.zone.is_some() {
             let inbound = json!({"port": 80, "tags": {"kuma.io/service": "unused"}});
-            json!({
-                "type": "Dataplane", "mesh": "default", "name": self.name(),
+            return json!({
+                "type": "Dataplane", "mesh": "default", "name": self.name(), "labels": labels,
                 "networking": {"address": "192.0.2.1", "inbound": [inbound]},
-            })
-        } else {
-            let mut route = site::route(CHANGING_ROUTE, service_of_change(change));
-            route["conf"]["http"]["rules"][0]["filters"] =
-                json!([{"responseHeader": {"set": [{"name": CHANGE_HEADER, "value": value}]}}]);
-            route
-        };
-        resource["labels"] = json!({CHANGE_HEADER: value});
-        resource
+            });
+        }
+        let mut route = site::route(CHANGING_ROUTE, service_of_change(change));
+        route["metadata"]["labels"] = labels;
+        route["spec"]["rules"][0]["filters"] = json!([{
+            "type": "ResponseHeaderModifier",
+            "responseHeaderModifier": {"set": [{"name": CHANGE_HEADER, "value": value}]},
+        }]);
+        route
     }
 }
 

@@ -12,9 +12,7 @@ use super::client::ApiClient;
 use super::endpoints::{PROXY_TRAFFIC, ServerPort, Transport};
 use super::requests::first_message;
 
-const GATEWAY: &str = "{type: Dataplane, mesh: default, name: reporter, networking: {address: 10.0.0.1, \
-    gateway: {type: BUILTIN, tags: {kuma.io/service: edge-gateway}}}}";
-const ROUTE: &str = "MeshGatewayRoute/default/edge-gateway-route/rule/0/match/0";
+const ROUTE: &str = "HTTPRoute/web.kuma-demo/rule/0/match/0";
 const SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 
 /// Returns the gRPC frame of a report.
@@ -56,10 +54,11 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
     let deployment = deployment.unwrap();
     let resources = [torii_local::gateway(), torii_local::route()];
     deployment.apply(&resources.join("---\n")).await.unwrap();
-    let apply = deployment.torii_in(ZONE, &["apply", "-f", "-"], GATEWAY);
+    let proxy = torii_local::gateway_dataplane("reporter", [10, 0, 0, 1].into());
+    let apply = deployment.torii_in(ZONE, &["apply", "-f", "-"], &proxy);
     apply.await.unwrap();
     let generate = ["generate", "dataplane-token", "--dataplane-file", "-"];
-    let token = deployment.torii(&generate, GATEWAY).await.unwrap();
+    let token = deployment.torii(&generate, &proxy).await.unwrap();
 
     let ports = Ports::new(&deployment);
     let status = async |frame: &[u8]| send(&ports, &token, "reporter", frame).await;
@@ -96,7 +95,7 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
         other.contains(r#"backend="(other)""#) && other.ends_with(" 5"),
         "{other}"
     );
-    assert!(served.contains(r#"route="edge-gateway-route""#), "{served}");
+    assert!(served.contains(r#"route="web.kuma-demo""#), "{served}");
     assert!(
         served.contains(r#"backend="demo-app_kuma-demo_svc_5000""#) && served.ends_with(" 3"),
         "{served}"
