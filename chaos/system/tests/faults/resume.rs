@@ -25,7 +25,7 @@ pub(crate) fn digest_mismatches<'a>(servers: impl Iterator<Item = &'a Server>) -
     mismatches.map(str::to_owned).collect()
 }
 
-/// Returns routes of a gateway that has no proxies.
+/// Returns a Gateway that has no proxies, and routes of it. Without the Gateway, no zone gets them.
 fn routes(numbers: std::ops::Range<usize>, prefix: &str) -> String {
     let route = |number| {
         RouteApi::HTTPRoute.route(&RouteSpec {
@@ -36,7 +36,9 @@ fn routes(numbers: std::ops::Range<usize>, prefix: &str) -> String {
             backend: "app",
         })
     };
-    Vec::from_iter(numbers.map(|number| route(number).to_string())).join("\n---\n")
+    let mut documents = vec![RouteApi::HTTPRoute.gateway("unused", false)];
+    documents.extend(numbers.map(route));
+    crate::site::yaml(&documents)
 }
 
 /// Returns the zone's own Dataplanes. Without mTLS, it expects no proxies for them.
