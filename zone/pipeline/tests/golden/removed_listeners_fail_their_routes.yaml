@@ -11,7 +11,7 @@ spec:
 ---
 type: HTTPRoute
 name: web.ns
-spec: {parentRefs: [{name: edge, sectionName: http}], rules: [{backendRefs: [{name: shop, port: 80}]}]}
+spec: {parentRefs: [{name: edge, sectionName: http}], rules: [{matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: shop, port: 80}]}]}
 ---
 type: TCPRoute
 name: database.ns
@@ -19,7 +19,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: shop, port: 80}
 ---
 type: HTTPRoute
 name: unaffected.ns
-spec: {parentRefs: [{name: edge, sectionName: kept}], rules: [{backendRefs: [{name: shop, port: 80}]}]}
+spec: {parentRefs: [{name: edge, sectionName: kept}], rules: [{matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: shop, port: 80}]}]}
 ---
 type: ProxyTemplate
 mesh: default
