@@ -2,13 +2,14 @@
 
 import contextlib
 import json
+import signal
 
 import pytest
 import websockets.sync.client
 
 from chaos.harness.clients import HOST, open_socket, request
 from chaos.local import services
-from chaos.local.deployment import ZONES, proxy_name
+from chaos.local.deployment import DRAIN_SECONDS, ZONES, proxy_name
 from chaos.local.resources import certificate_secrets, policy
 from chaos.local.services import SERVICES, Certificate
 from chaos.rollout.replicas import APIS, HTTP, IGNORE_TIMING, PAUSE, backends, stage, wait
@@ -26,6 +27,16 @@ def complete(rollout):
     rollout.wait_for("Paused", stage=1)
     rollout.command("promote")
     return rollout.wait_for("Completed")
+
+
+@contextlib.contextmanager
+def suspended(agent):
+    """Stops an agent, so that its Envoy keeps serving but gets no update."""
+    agent.child.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        agent.child.send_signal(signal.SIGCONT)
 
 
 @pytest.mark.parametrize("api", APIS)
@@ -174,7 +185,7 @@ def remote_service(deployment, site):
 
 
 @pytest.mark.parametrize("api", ["MeshGatewayRoute"])
-def test_case_17_zone_proxies_accept_destinations_of_candidate(site, remote_service):
+def test_case_17_zone_proxies_accept_destinations_of_both_versions(deployment, site, remote_service):
     def route(name, service, **tags):
         document = site.route(name, f"/{name}")
         document["conf"]["http"]["rules"][0]["backends"] = [{"destination": {"kuma.io/service": service, **tags}}]
@@ -183,7 +194,8 @@ def test_case_17_zone_proxies_accept_destinations_of_candidate(site, remote_serv
     external = {"type": "ExternalService", "mesh": "default", "name": "partner", "networking": {"address": f"127.0.0.1:{backends()['green'].port}"}}
     external["tags"] = {"kuma.io/service": "partner", "kuma.io/protocol": "http"}
     site.serve(*(route(name, remote_service, version="blue") for name in ("app", "partner")), flags=())
-    with site.traffic(rate=10) as traffic:
+    # The previous route also answers /app with "blue".
+    with site.traffic(path="/partner", rate=10) as traffic:
         traffic.wait_for("blue")
     with site.traffic(rate=20) as to_subset, site.traffic(path="/partner", rate=20) as to_partner:
         change = [route("app", remote_service, version="green"), route("partner", "partner"), external]
@@ -191,7 +203,13 @@ def test_case_17_zone_proxies_accept_destinations_of_candidate(site, remote_serv
         for traffic in (to_subset, to_partner):
             traffic.wait_for("green", [rollout.canary()])
             assert len(traffic.first("green")) == 1
-        complete(rollout)
+        # One replica gets the completion only after the ingress and the egresses could have drained its subset.
+        late = next(address for address in site.others(rollout.canary()) if site.zones[address] == "east")
+        rollout.wait_for("Paused", stage=1)
+        with suspended(deployment.processes[proxy_name(late)]):
+            complete(rollout)
+            to_subset.wait_for("green", site.others(late), count=3 * DRAIN_SECONDS * to_subset.rate)
+            assert late not in to_subset.first("green")
         for traffic in (to_subset, to_partner):
             traffic.wait_for("green")
             assert traffic.results() == {"blue", "green"}

@@ -13,6 +13,7 @@ pub(crate) mod membership;
 mod policy_effects;
 pub(crate) mod problems;
 mod publish;
+mod recent_subsets;
 mod render;
 pub(crate) mod resolver;
 mod rollouts;
@@ -23,7 +24,9 @@ mod zone_proxies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
+use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
 use torii_index::{AffectedProxies, Index, PolicyUsage, ProxyId};
@@ -48,6 +51,7 @@ use crate::traffic::TrafficHealth;
 pub(crate) use candidate::Candidate;
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
+use recent_subsets::RecentSubsets;
 use render::GroupRenderers;
 pub(crate) use rollouts::ServedRollout;
 use rollouts::StagedVersion;
@@ -87,6 +91,8 @@ pub(crate) struct Engine {
     groups: GroupRenderers,
     /// The candidates of the running rollouts: at most one of the global, and one of the zone.
     staged: Vec<StagedVersion>,
+    ingress_subsets: RecentSubsets,
+    egress_subsets: RecentSubsets,
     interner: XdsInterner,
     certificates: ProxyCertificates,
     endpoint_health: EndpointHealthTracker,
@@ -125,6 +131,8 @@ impl Engine {
             index: Index::new(zone),
             groups: GroupRenderers::default(),
             staged: Vec::new(),
+            ingress_subsets: RecentSubsets::default(),
+            egress_subsets: RecentSubsets::default(),
             interner: XdsInterner::default(),
             certificates,
             endpoint_health,
@@ -177,6 +185,7 @@ impl Engine {
         drop(view);
         let certificates = self.certificates.clone();
         loop {
+            let subset_expiry = self.next_subset_expiry();
             tokio::select! {
                 () = stop.cancelled() => return,
                 event = watch.next() => match event {
@@ -185,6 +194,9 @@ impl Engine {
                     None => return,
                 },
                 Some(request) = self.requests.recv() => self.handle_requests(request).await,
+                Some(()) = OptionFuture::from(subset_expiry.map(sleep_until)) => {
+                    self.expire_subsets().await;
+                }
                 due = certificates.due() => {
                     let affected = self.affected_by_renewal(due);
                     if !affected.is_empty() {

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use tokio::time::Instant;
+
 use torii_index::ProxyId;
 use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress, reuse_zone_proxy_port};
 use torii_render::PortReuse;
@@ -14,7 +16,7 @@ use super::render::{RenderedProxy, to_proxy_identity};
 impl Engine {
     /// Renders an ingress or egress. Returns `None` for any other proxy.
     pub(super) fn render_zone_proxy(
-        &self,
+        &mut self,
         id: &ProxyId,
         store_view: &View,
     ) -> Option<RenderedProxy> {
@@ -30,6 +32,8 @@ impl Engine {
             for candidate in self.candidate_indexes().filter_map(|own| own.ingress(id)) {
                 view.add_destinations(&candidate);
             }
+            self.ingress_subsets
+                .extend_ingress(&mut view, Instant::now());
             let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
             (render_ingress(&view, tunnel), view.proxy.clone())
         } else {
@@ -37,6 +41,7 @@ impl Engine {
             for candidate in self.candidate_indexes().filter_map(|own| own.egress(id)) {
                 view.add_destinations(candidate);
             }
+            self.egress_subsets.extend_egress(&mut view, Instant::now());
             let identities = view.meshes.iter().filter_map(|mesh| {
                 let mesh = &mesh.sidecar.mesh.name;
                 let issued = self
@@ -58,6 +63,23 @@ impl Engine {
             rendered,
             renderer: PerProxyRenderer::default(),
         })
+    }
+
+    /// Returns when [`Self::expire_subsets`] next has work.
+    pub(super) fn next_subset_expiry(&self) -> Option<Instant> {
+        let ingress = self.ingress_subsets.next_expiry();
+        let egress = self.egress_subsets.next_expiry();
+        ingress.into_iter().chain(egress).min()
+    }
+
+    /// Removes the subsets that no route has used for a while from the ingresses and egresses.
+    pub(super) async fn expire_subsets(&mut self) {
+        self.ingress_subsets.expire(Instant::now());
+        self.egress_subsets.expire(Instant::now());
+        let connected = self.snapshots.connected_proxies().into_iter();
+        let zone_proxies = connected.filter(ProxyId::is_zone_proxy).collect();
+        let progress = self.progress.borrow().clone();
+        self.render(zone_proxies, progress).await;
     }
 
     /// Returns the connected proxies to render for these due certificates. Certificates of
