@@ -353,23 +353,9 @@ impl Engine {
                 self.refresh_problems(false);
                 self.publish_hostnames();
             }
-            EngineRequest::Query(None, query) => query.run(&self.index),
-            EngineRequest::Query(Some(id), query) => query.run(self.version_of(&id).0),
-            EngineRequest::Candidate(reply) => {
-                // The caller may have been cancelled.
-                let _ = reply.send(Box::new(self.candidate()));
-            }
+            EngineRequest::Query(query) => query.run(self),
             EngineRequest::Rollouts(served, statuses) => {
                 self.serve_rollouts(served, statuses).await
-            }
-            EngineRequest::Gateway(id, reply) => {
-                let (index, groups) = self.version_of(&id);
-                let group = index.view(&id).map(|view| {
-                    let rendered = groups.current_gateway(&view.group).cloned();
-                    (view.group, rendered)
-                });
-                // The caller may have been cancelled.
-                let _ = reply.send(group);
             }
         }
         None

@@ -9,7 +9,7 @@ use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 use torii_resource::ResourceKey;
 
-use super::{Candidate, EngineProgress, EngineStatus, IdleCheckpoint, ServedRollout};
+use super::{Candidate, Engine, EngineProgress, EngineStatus, IdleCheckpoint, ServedRollout};
 use crate::gateway_api::ResolvedStatuses;
 use crate::traffic::TrafficHealth;
 
@@ -39,31 +39,30 @@ pub(super) enum EngineRequest {
     Resolved(HostAddresses),
     /// Endpoint or traffic health changed, or a proxy disconnected.
     RefreshProblems,
-    /// Runs a read-only query on the stable index, or on the version that a proxy serves.
-    Query(Option<ProxyId>, IndexQuery),
+    /// Reads the state of the engine.
+    Query(EngineQuery),
     /// Replaces the rollouts and their statuses.
     Rollouts(Vec<ServedRollout>, Vec<RolloutZoneStatus>),
-    /// Asks for a clone of the index and the renderers.
-    Candidate(oneshot::Sender<Box<Candidate>>),
-    /// Asks for the group of a builtin gateway.
-    Gateway(ProxyId, oneshot::Sender<Option<TranslatedGroup>>),
 }
 
 /// The view of a gateway group, and its IR if a member is connected.
 pub(crate) type TranslatedGroup = (Arc<GatewayGroupView>, Option<torii_ir::Gateway>);
 
-/// A short read-only query on the index.
-pub(super) struct IndexQuery(Box<dyn FnOnce(&Index) + Send>);
+/// A short read-only query.
+///
+/// The closure hides the type of its answer. Otherwise the compiler proves that the whole index is
+/// `Send` again for each gRPC method that holds a handle, which takes seconds each time.
+pub(super) struct EngineQuery(Box<dyn FnOnce(&Engine) + Send>);
 
-impl IndexQuery {
-    pub(super) fn run(self, index: &Index) {
-        (self.0)(index);
+impl EngineQuery {
+    pub(super) fn run(self, engine: &Engine) {
+        (self.0)(engine);
     }
 }
 
-impl fmt::Debug for IndexQuery {
+impl fmt::Debug for EngineQuery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("IndexQuery")
+        f.write_str("EngineQuery")
     }
 }
 
@@ -116,28 +115,40 @@ impl EngineHandle {
         proxy: Option<ProxyId>,
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Option<T> {
-        let (tx, rx) = oneshot::channel();
-        let query = IndexQuery(Box::new(move |index| {
-            // The caller may have been cancelled.
-            let _ = tx.send(read(index));
-        }));
-        self.requests
-            .send(EngineRequest::Query(proxy, query))
-            .ok()?;
-        rx.await.ok()
+        self.query_engine(move |engine| match &proxy {
+            Some(id) => read(engine.version_of(id).0),
+            None => read(&engine.index),
+        })
+        .await
     }
 
     /// Returns the group of a builtin gateway, or `None` for any other proxy and during shutdown.
     pub(crate) async fn gateway(&self, id: ProxyId) -> Option<TranslatedGroup> {
-        let (tx, rx) = oneshot::channel();
-        self.requests.send(EngineRequest::Gateway(id, tx)).ok()?;
-        rx.await.ok()?
+        self.query_engine(move |engine| {
+            let (index, groups) = engine.version_of(&id);
+            let view = index.view(&id)?;
+            let rendered = groups.current_gateway(&view.group).cloned();
+            Some((view.group, rendered))
+        })
+        .await?
     }
 
     /// Returns a candidate that has no changes yet, or `None` during shutdown.
     pub(crate) async fn candidate(&self) -> Option<Box<Candidate>> {
+        self.query_engine(|engine| Box::new(engine.candidate()))
+            .await
+    }
+
+    async fn query_engine<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Engine) -> T + Send + 'static,
+    ) -> Option<T> {
         let (tx, rx) = oneshot::channel();
-        self.requests.send(EngineRequest::Candidate(tx)).ok()?;
+        let query = EngineQuery(Box::new(move |engine| {
+            // The caller may have been cancelled.
+            let _ = tx.send(read(engine));
+        }));
+        self.requests.send(EngineRequest::Query(query)).ok()?;
         rx.await.ok()
     }
 
