@@ -210,7 +210,16 @@ impl Http2Client {
     /// Sends a request and reads the response. For a stream that stays open, returns the status
     /// from its headers.
     pub async fn round_trip(&self, request: Request<Body>) -> Result<RawResponse, String> {
-        let response = tokio::time::timeout(IO_TIMEOUT, self.send(request)).await;
+        self.round_trip_within(IO_TIMEOUT, request).await
+    }
+
+    /// Like [`Self::round_trip`], but waits up to `timeout` for the response headers.
+    pub async fn round_trip_within(
+        &self,
+        timeout: Duration,
+        request: Request<Body>,
+    ) -> Result<RawResponse, String> {
+        let response = tokio::time::timeout(timeout, self.send(request)).await;
         let response = response.map_err(|_| "timed out waiting for a response".to_owned())?;
         let (head, body) = response.map_err(|error| format!("{error:?}"))?.into_parts();
         let status = head.status.as_u16();

@@ -38,7 +38,7 @@ use endpoints::{
 use expectations::Outcome;
 use requests::{AccessRequest, Operation, all_requests, first_message};
 use torii_system_tests::raw_client::{Port, RawResponse, full_body, grpc_frame};
-use torii_system_tests::support::without_envoy;
+use torii_system_tests::support::{DEADLINE, without_envoy};
 
 /// Number of concurrent requests. Some served requests are streams that never end, so they wait
 /// concurrently.
@@ -157,10 +157,9 @@ async fn send_as(
             Operation::Rpc(_, first) => full_body(grpc_frame(first, first.len())),
             Operation::Bootstrap => full_body(bootstrap_body(PROXY, *token)),
         };
-        responses.insert(
-            *caller,
-            connection.round_trip(request.body(body).unwrap()).await,
-        );
+        // Some answers take seconds on a busy host. The first request generates the OpenAPI document.
+        let response = connection.round_trip_within(DEADLINE, request.body(body).unwrap());
+        responses.insert(*caller, response.await);
     }
     responses
 }
