@@ -162,7 +162,7 @@ SUITES = [
         inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
         "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
         "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
-        seconds=600,
+        seconds=840,
         needs=(*FAULTS, "nftables", "curl", "openssl", "PowerDNS"),
     ),
     Suite(
@@ -185,7 +185,7 @@ SUITES = [
         'TORII_CONFORMANCE_GATEWAYS="${TORII_CONFORMANCE_GATEWAYS:-500}" TORII_CONFORMANCE_REQUESTS="${TORII_CONFORMANCE_REQUESTS:-30000}" '
         f"{TEST} conformance -- --include-ignored --nocapture --skip gateway_api::manifests --skip gateway_api::browser",
         inputs=f"{ROUTING} zone/explain zone/gateway-api/src zone/pipeline/tests/conformance {ENVOY}",
-        seconds=180,
+        seconds=230,
         short="TORII_CONFORMANCE_GATEWAYS=150 TORII_CONFORMANCE_REQUESTS=10000",
     ),
     Suite(
@@ -218,7 +218,7 @@ SUITES = [
         "schemathesis against a global and a zone (EXAMPLES=n per operation)",
         f'env ${{EXAMPLES:+TORII_OPENAPI_EXAMPLES="$EXAMPLES"}} {TEST} e2e openapi::control_planes -- --ignored --nocapture',
         inputs="common/api/src common/api-types global/src/routes* zone/src/api* cli/tests/e2e/openapi*",
-        seconds=150,
+        seconds=390,
         full="EXAMPLES=50",
     ),
     Suite(
@@ -294,7 +294,7 @@ SUITES = [
         "reintroduce known bugs into the store; the simulation must find each one",
         "$CARGO test -p torii-chaos --features mutants --test chaos mutants -- --nocapture",
         inputs=f"{STORE} chaos/tests/chaos/mutants.rs",
-        seconds=480,
+        seconds=240,
         make_target="chaos-mutants",
     ),
     Suite(
@@ -303,7 +303,7 @@ SUITES = [
         f'if [ -z "$SHORT" ]; then make test-all {OLDEST_ENVOY}; '
         f"else make test {OLDEST_ENVOY} ARGS=\"--workspace --profile all -E 'package(torii-pipeline) | package(torii-ads)'\"; fi",
         inputs="zone/render zone/ads proto/envoy*",
-        seconds=210,
+        seconds=560,
         short="SHORT=1",
     ),
     Suite(
@@ -372,7 +372,7 @@ SUITES = [
         '$BUILD && TORII_CLUSTER_PROGRAMS="$(chaos/kubernetes/install)" '
         f'{TEST} real -- --ignored --test-threads=1 "gateway_api::scale::$CASE"',
         inputs="zone/kube zone/gateway-api/src zone/src/gateway_api*",
-        seconds=240,
+        seconds=120,
         needs=("Kubernetes", "Go"),
         short="CASE=routes_survive",
     ),
