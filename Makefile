@@ -141,10 +141,17 @@ fuzz: FEATURE_bootstrap := zone
 fuzz: FEATURE_certificate := auth
 fuzz: FEATURE_dataplane := zone
 fuzz: FEATURE_token := auth
+ifdef SHORT
+# One unoptimized build shows that every target still compiles and runs.
+fuzz: BUILD_FLAGS = --dev --sanitizer=none --all-features
+fuzz: LIMITS = -max_len=4096 -timeout=300 -max_total_time=10
+else
+fuzz: BUILD_FLAGS = $(addprefix --features=,$(FEATURE_$(TARGET)))
+fuzz: LIMITS = -max_len=$(MAX_LEN) -timeout=$(or $(TIMEOUT_$(TARGET)),5) -max_total_time=$$((60 * $(or $(MINUTES),2)))
+endif
 fuzz:
-	cd chaos/fuzz && $(CARGO) +nightly fuzz run --fuzz-dir . $(addprefix --features=,$(FEATURE_$(TARGET))) $(TARGET) -- \
-		-max_len=$(MAX_LEN) -len_control=0 -timeout=$(or $(TIMEOUT_$(TARGET)),5) -rss_limit_mb=1024 \
-		-dict=documents.dict -max_total_time=$$((60 * $(or $(MINUTES),2)))
+	cd chaos/fuzz && $(CARGO) +nightly fuzz run --fuzz-dir . $(BUILD_FLAGS) $(TARGET) -- \
+		$(LIMITS) -len_control=0 -rss_limit_mb=1024 -dict=documents.dict
 
 envoy: $(if $(FOUND_ENVOY),,.envoy/version-$(ENVOY_VERSION))
 

@@ -462,11 +462,12 @@ SUITES = [
     ),
     Suite(
         "fuzz",
-        "`make fuzz` for every target (MINUTES=2 each)",
+        "`make fuzz` for every target (MINUTES=2 each; SHORT=1 only shows that they run)",
         'for file in chaos/fuzz/fuzz_targets/*.rs; do make fuzz TARGET="$(basename "$file" .rs)" || exit; done',
         inputs="chaos/fuzz common/resource/src common/auth/src zone/src/fuzzing.rs",
-        seconds=3600,
+        seconds=900,
         needs=("cargo-fuzz",),
+        short="SHORT=1",
     ),
 ]
 
