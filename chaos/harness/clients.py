@@ -23,15 +23,21 @@ class Response:
         return json.loads(self.body)
 
 
-def open_socket(address, port, source="127.0.0.1", preamble=b"", server_name=None, certificate=None, timeout=TIMEOUT_SECONDS):
-    """Connects, sends `preamble`, and starts TLS if there is a `server_name`. Without a `source`, the kernel chooses it."""
+def open_socket(address, port, source="127.0.0.1", preamble=b"", server_name=None, certificate=None, ca=None, timeout=TIMEOUT_SECONDS):
+    """Connects, sends `preamble`, and starts TLS if there is a `server_name`. Without a `source`, the kernel chooses it.
+
+    The server's certificate is verified only if there is a `ca`.
+    """
     connection = socket.create_connection((address, port), timeout, (source, 0) if source else None)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connection.sendall(preamble)
     if not server_name:
         return connection
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if ca:
+        context.load_verify_locations(ca.path)
+    else:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     if certificate:
         context.load_cert_chain(certificate.path, certificate.key_path)
     return context.wrap_socket(connection, server_hostname=server_name)

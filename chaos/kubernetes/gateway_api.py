@@ -34,12 +34,13 @@ def run_after_quickstart(cluster, blocks):
     return cluster.run_command(["bash", "-euxc", "".join([f"REGISTRY={PUBLIC}/test\n", *quickstart, *blocks])]).stdout
 
 
-def install_with_gateway_api(cluster, *values, **options):
+def install_with_gateway_api(cluster, *values, has_defaults=False, **options):
     """Installs the CRDs and the chart, without any mesh configuration, and returns the cluster."""
     cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
     cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
     # With the default request, a node with two CPUs has no room for all gateways that are running or draining.
-    install(cluster, "dataPlane.sidecarContainer.resources.requests.cpu=10m", *values, **options)
+    requests = [] if has_defaults else ["dataPlane.sidecarContainer.resources.requests.cpu=10m"]
+    install(cluster, *requests, *values, **options)
     cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
     cluster.wait_until(
         "the class is accepted",

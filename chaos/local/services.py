@@ -41,13 +41,13 @@ class Certificate:
     parsed: x509.Certificate
 
     @classmethod
-    def create(cls, name, *hostnames, ca=None):
-        """Creates a CA, or a certificate for hostnames or URIs that `ca` signs."""
+    def create(cls, name, *hostnames, ca=None, validity=(datetime.timedelta(days=-1), datetime.timedelta(days=90))):
+        """Creates a certificate for hostnames or URIs, or without any a CA. `ca` signs it. `validity` is relative to now."""
         key, subject = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string(f"CN={name}")
-        now, day = datetime.datetime.now(datetime.timezone.utc), datetime.timedelta(days=1)
+        start, end = (datetime.datetime.now(datetime.timezone.utc) + offset for offset in validity)
         builder = x509.CertificateBuilder(
-            ca.parsed.subject if ca else subject, subject, key.public_key(), x509.random_serial_number(), now - day, now + 90 * day
-        ).add_extension(x509.BasicConstraints(ca=not ca, path_length=None), critical=True)
+            ca.parsed.subject if ca else subject, subject, key.public_key(), x509.random_serial_number(), start, end
+        ).add_extension(x509.BasicConstraints(ca=not hostnames, path_length=None), critical=True)
         if hostnames:
             names = [(x509.UniformResourceIdentifier if "://" in own else x509.DNSName)(own) for own in hostnames]
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
