@@ -101,6 +101,7 @@ SUITES = [
         "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`; SEED=n)",
         f'{RUN_EDGE} "$CASE"',
         inputs="common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge* "
+        "zone/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
         f"common/issuers chaos/edge {LOCAL_HARNESS} docs/guides/security/login.md {ENVOY}",
         seconds=480,
         needs=EDGE,
