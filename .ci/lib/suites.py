@@ -43,6 +43,11 @@ RUN_ON_CLUSTERS = f'{{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }} && {RUN_PYT
 RUN_SCENARIOS = f"{RUN_ON_CLUSTERS} chaos/kubernetes --capture=no --scenarios"
 RUN_EDGE = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_EDGE_MINUTES="$MINUTES"}} ${{SEED:+TORII_EDGE_SEED="$SEED"}} {RUN_PYTHON} chaos/edge -k'
 RUN_ROLLOUTS = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/rollout -k'
+PRODUCT = f"{LOCAL_HARNESS} chaos/product"
+RUN_PRODUCT = (
+    "chaos/product/run.py ${SEED:+--seed=$SEED} ${HISTORIES:+--histories=$HISTORIES} ${MINUTES:+--minutes=$MINUTES} "
+    "${HISTORY:+--history $HISTORY} ${KNOWN:+--known $KNOWN} $ARGS"
+)
 RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
 # This is the oldest commit that can be upgraded.
 RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
@@ -130,6 +135,36 @@ SUITES = [
         short="MINUTES=1",
         full="MINUTES=60",
         make_target="chaos-overlap",
+    ),
+    Suite(
+        "product",
+        "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
+        f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
+        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} common/status common/api/src cli/src global/src zone/src zone/agent zone/gateway-api/src",
+        seconds=300,
+        needs=("root", "nftables"),
+        short="SEED=1 HISTORIES=4 ARGS='--episodes=2 --shrink-minutes=0'",
+        full="HISTORIES=50 ARGS=--min-pairs=0.95",
+    ),
+    Suite(
+        "product-known",
+        "check that test-product notices the violation of each property, and still sees each known failure",
+        f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -k can_fail && "
+        f"{RUN_PYTHON} chaos/product/run.py --histories=0 --shrink-minutes=0 --results=target/bench/product-known.json",
+        inputs=f"{PRODUCT} {ROUTING} {ROLLOUTS} common/resource/src common/api/src cli/src global/src zone/src zone/agent",
+        seconds=780,
+        needs=("root", "nftables"),
+        not_in_ci="takes most of the time that CI has for suites",
+    ),
+    Suite(
+        "product-kubernetes",
+        "test-product on a real cluster, with the same variables",
+        f"{RUN_ON_CLUSTERS} {RUN_PRODUCT} --cluster --results=target/bench/product-kubernetes.json",
+        inputs=f"{PRODUCT} {KUBERNETES} zone/gateway-api/src",
+        seconds=600,
+        needs=CLUSTER,
+        short="SEED=1",
+        not_in_ci="too few seeds have run to rule out false alarms",
     ),
     # On a new host, this and rollout-upgrade first build the old version.
     Suite(

@@ -1,0 +1,1 @@
+"""The generated test of the whole product. chaos/README.md describes it."""

@@ -1,0 +1,186 @@
+# The open bugs that the test can find, by their IDs in ../shared/bugs. It has itself found those with N, which are described only
+# here. Whoever fixes one removes its entry.
+#
+# A violation is known if it has one of a symptom's `checks`, every pattern of `when` matches one of its circumstances, and none of
+# `unless` does. `|` separates alternatives. result.json lists the circumstances: the API, the options, the episode's steps, the
+# mistakes in force, and what the client asked for. The first entry that matches counts. `consequences` are like symptoms, but
+# too general to count as finding the bug.
+#
+# `history` must show the failure, or else the run fails.
+
+D4:
+  summary: Neither a plan nor a rollout stops a change that opens a protected route.
+  symptoms:
+    - {checks: [opened], when: [own lost-target, written by roll-out | written by plan-and-apply]}
+  history:
+    steps: [rename shop admin alone, roll-out everywhere, finish-rollout]
+
+E11:
+  summary: A policy whose route is renamed or removed protects nothing.
+  symptoms:
+    - {checks: [opened, not-enforced], when: [own lost-target]}
+    - {checks: [opened, not-enforced], when: [cluster, own invalid-regex]}
+  history:
+    steps: [rename shop admin alone, apply]
+
+E12:
+  summary: A first patch that Envoy rejects takes every host down.
+  symptoms:
+    - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-patch, got 404]}
+  history:
+    steps: [patch rejected, apply]
+
+E13:
+  summary: While Envoy rejects a patched table, a new restriction is not enforced.
+  symptoms:
+    - {checks: [not-enforced], when: [rejected-patch]}
+  consequences:
+    - {checks: [change-not-served, request-failed, never-served, failed-after-plan], when: [rejected-patch]}
+  history:
+    steps: [patch valid, apply, check, patch rejected, apply, protect shop checkout api-key, apply]
+
+S14:
+  summary: A route that Envoy rejects freezes the routes of other teams.
+  symptoms:
+    - {checks: [change-not-served, not-enforced], when: [rejected-regex], unless: [rejected-patch]}
+  consequences:
+    - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-regex]}
+  history:
+    options: [wildcards]
+    steps: [set-match shop checkout rejected-regex, apply]
+
+S17:
+  summary: A team can attach a policy to a route that another team has yet to create.
+  symptoms:
+    - {checks: [request-failed, never-served], when: [shared-namespace, foreign-target, got 403]}
+  consequences:
+    - {checks: [change-refused, no-recovery], when: [shared-namespace, foreign-target, rename *]}
+  history:
+    options: [shared-namespace]
+    steps: [target-foreign-route shop admin, apply, rename shop admin with-policy, apply]
+
+N1:
+  summary: Envoy logs a route table that it rejects, with the API keys in it.
+  symptoms:
+    - {checks: [secret-logged], when: [in a rejected message, "*patch rejected"]}
+  history:
+    steps: [patch rejected, apply, recover]
+
+N2:
+  summary: On a host with only a proxy, `torii run` kills it after SIGTERM, so it neither drains nor deregisters.
+  symptoms:
+    - {checks: [false-red], when: [HTTPRoute, impaired replica, stop replica | upgrade replica, surface /torii/status]}
+  history:
+    steps: [stop replica]
+
+D2:
+  summary: Neither a plan nor a rollout notices that the health endpoint fails.
+  symptoms:
+    - {checks: [failed-after-plan, failed-after-rollout], when: [client balancer, own removed-route]}
+  history:
+    steps: [enable health, apply, check, remove shop main, plan-and-apply]
+
+D5:
+  summary: A rollout completes although its restriction refuses everyone.
+  symptoms:
+    - {checks: [failed-after-rollout], when: [own lockout, got 401 | got 403]}
+  history:
+    steps: [protect shop admin nobody, roll-out everywhere, finish-rollout]
+
+D3:
+  summary: A rollout completes although a route or a hostname with few requests fails.
+  symptoms:
+    - {checks: [failed-after-rollout], when: [own *-backend | own lockout | own removed-route]}
+    - {checks: [failed-after-rollout], when: [client user-tls, bad-certificate]}
+  history:
+    steps: [set-backend shop checkout wrong, roll-out everywhere, finish-rollout]
+
+D9:
+  summary: A changed Secret cannot be staged.
+  symptoms:
+    - {checks: [change-refused], when: [staged secret]}
+  history:
+    steps: [replace-key shop, roll-out everywhere]
+
+D11:
+  summary: A plan succeeds for a change that it could know to be an outage.
+  symptoms:
+    - {checks: [failed-after-plan], when: [own lockout | bad-certificate | breaking-patch]}
+  history:
+    steps: [protect shop admin nobody, plan-and-apply]
+
+X25:
+  summary: No zone can fail over to a gateway of `torii run`.
+  symptoms:
+    - {checks: [never-served], when: [failing over], unless: [separate-parts]}
+  history:
+    steps: [enable failover, apply, check, scale-to-zero shop admin east]
+
+D7:
+  summary: A backend that hangs or answers 503 never fails over.
+  symptoms:
+    - {checks: [never-served], when: [failing over, break-backend * hang | break-backend * 503]}
+  history:
+    options: [separate-parts]
+    steps: [enable failover, apply, check, break-backend shop admin east 503]
+
+D6:
+  summary: A canary takes a Service away from the zone that fails over to it.
+  symptoms:
+    - {checks: [request-failed], when: [failing over, written by roll-out]}
+  history:
+    options: [separate-parts]
+    steps: [enable failover, apply, check, scale-to-zero shop admin east, check, set-backend shop admin second, roll-out west, finish-rollout]
+
+X27:
+  summary: A drain succeeds although it takes the last backend of a route.
+  symptoms:
+    - {checks: [failed-after-drain], when: [service stock | scale-to-zero *]}
+  history:
+    options: [mesh]
+    steps: [enable health, set-backend shop admin stock, apply, check, drain west]
+
+P35:
+  summary: A gateway that starts from disk serves an old configuration, and status does not list it.
+  symptoms:
+    - {checks: [outdated-but-green], when: [impaired own proxy, stop * | upgrade *]}
+  history:
+    api: MeshGatewayRoute
+    steps: [stop replica, partition replica reset, end oldest]
+
+P36:
+  summary: A failover to the standby loses a write, or takes a gateway back.
+  symptoms:
+    - {checks: [write-lost], when: [standby, impaired standby | impaired west-zone, "*write-in-zone west"]}
+    - {checks: [went-back], when: [standby, zone west, impaired standby | impaired west-zone]}
+  history:
+    options: [separate-parts, standby]
+    steps: [stop standby, write-in-zone west, power-off west-zone, end oldest, wait 20]
+
+P37:
+  summary: A proxy whose token could not be renewed in time is locked out for good.
+  symptoms:
+    - {checks: [no-recovery, gateway-closed], when: ["*shorten-token", impaired global | impaired west-link], unless: [impaired west-gateway | impaired west-zone]}
+  consequences:
+    - {checks: [no-recovery, gateway-closed, request-failed, never-served, change-not-served, process-exited], when: ["*shorten-token", impaired *]}
+  history:
+    options: [separate-parts, short-lifetimes]
+    steps: [shorten-token, partition west-zone reset, wait 40, recover]
+
+P38:
+  summary: A full disk in a zone keeps a restarted gateway closed.
+  symptoms:
+    - {checks: [gateway-closed], when: [fill-disk *]}
+  history:
+    options: [separate-parts]
+    steps: [stop west-gateway, fill-disk west-zone 20, wait 5, end oldest]
+
+P39:
+  summary: A restore takes back signing keys and mesh CAs.
+  symptoms:
+    - {checks: [change-not-served, no-recovery, request-failed, never-served], when: [restore, rotate-signing-key dataplane | rotate mesh-ca]}
+  consequences:
+    - {checks: [false-red, gateway-closed, process-exited], when: [restore, rotate-signing-key dataplane]}
+  history:
+    options: [separate-parts]
+    steps: [back-up, rotate-signing-key dataplane, restore, check]
