@@ -145,6 +145,7 @@ SUITES = [
         needs=("root", "nftables"),
         short="SEED=1 HISTORIES=4 ARGS='--episodes=2 --shrink-minutes=0'",
         full="HISTORIES=50 ARGS=--min-pairs=0.95",
+        not_in_ci="too few seeds have run to rule out false alarms",
     ),
     Suite(
         "product-known",

@@ -1,17 +1,19 @@
 """The applications. Each service has its own address in each zone, and all are on the test's host."""
 
+import asyncio
 import itertools
 import signal
 import ssl
 import subprocess
 import threading
 
-from chaos.local import services
+from aiohttp import web
+
 from chaos.local.deployment import DIR, Process
 from chaos.product import credentials
 from chaos.product.model import TEAMS, ZONES, plain_services
 
-PORT, TLS_PORT = 5000, 5443
+PORT, TLS_PORT = 8000, 8443
 STOCK, PARTNER, TCP_SERVICE = "shop-stock", "shop-partner", "platform-tcp"
 NAMES = [*(name for team in TEAMS for name in plain_services(team)), STOCK, PARTNER, TCP_SERVICE]
 ADDRESSES = {(name, zone): f"10.1.{ZONES.index(zone)}.{number}" for number, name in enumerate(NAMES, 1) for zone in ZONES}
@@ -29,44 +31,11 @@ REFUSAL_RULES = f"""table ip backends {{
 }}"""
 
 
-class Application(services.Server):
-    """Names its service and zone in `x-backend`."""
-
-    def __init__(self, port, backends):
-        self.backends = backends
-        super().__init__(port)
-
-    def finish_request(self, request, client_address):
-        if self.server_port != TLS_PORT:
-            return super().finish_request(request, client_address)
-        is_expired = self.backends.modes.get((PARTNER, "east")) == "expired-certificate"
-        with self.backends.tls["expired" if is_expired else "valid"].wrap_socket(request, server_side=True) as connection:
-            return super().finish_request(connection, client_address)
-
-    def respond(self, request, _):
-        endpoint = ENDPOINTS[request.connection.getsockname()[0]]
-        name, headers = endpoint[0], {"x-backend": "@".join(endpoint)}
-        if name.endswith("-authz"):
-            return 200 if request.headers["cookie"] == credentials.SESSION_COOKIE else 403, {}, b""
-        if name == PARTNER:
-            # An open connection would hide the faults of DNS and TLS.
-            headers["connection"] = "close"
-        mode = self.backends.next_mode(endpoint)
-        if mode == "hang":
-            with self.backends.changed:
-                self.backends.changed.wait_for(lambda: endpoint not in self.backends.modes, 30)
-        if mode in ("hang", "close"):
-            raise ConnectionAbortedError
-        if name.endswith("-wrong"):
-            return 404, headers, b""
-        return int(mode) if mode.isdigit() else 200, headers, b"{}"
-
-
 class Backends:
     """Needs its own network namespace."""
 
     def __init__(self):
-        self.modes, self.counters, self.changed, self.tls = {}, {}, threading.Condition(), {}
+        self.modes, self.counters, self.tls = {}, {}, {}
         for network in ("10.1.0.0/16", OFFICE_ADDRESS, OUTSIDE_ADDRESS):
             subprocess.run(["ip", "route", "add", "local", network, "dev", "lo"], check=True)
         subprocess.run(["ip", "address", "add", DNS_ADDRESS, "dev", "lo"], check=True)
@@ -78,8 +47,39 @@ class Backends:
         self.write_record()
         flags = ["--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts", "--local=/#/", "--local-ttl=1", "--bind-interfaces"]
         self.dns = Process("dns", "dnsmasq", *flags, f"--listen-address={DNS_ADDRESS}", f"--addn-hosts={DIR / 'records'}")
-        for port in (PORT, TLS_PORT):
-            Application(port, self)
+        self.tls["valid"].sni_callback = self.choose_certificate
+        # With a thread for each connection, a busy host does not keep up with the proxies' health checks.
+        loop = asyncio.new_event_loop()
+        loop.run_until_complete(self.listen())
+        threading.Thread(target=loop.run_forever, daemon=True).start()
+
+    async def listen(self):
+        # A timeout could close a connection just when a proxy reuses it.
+        server = web.Server(self.respond, access_log=None, keepalive_timeout=3600)
+        for port, tls in [(PORT, None), (TLS_PORT, self.tls["valid"])]:
+            await asyncio.get_running_loop().create_server(server, "0.0.0.0", port, ssl=tls, backlog=4096)
+
+    def choose_certificate(self, connection, *_):
+        if self.modes.get((PARTNER, "east")) == "expired-certificate":
+            connection.context = self.tls["expired"]
+
+    async def respond(self, request):
+        """Names the service and the zone in `x-backend`."""
+        if not (transport := request.transport):
+            return web.Response()
+        endpoint = name, _ = ENDPOINTS[transport.get_extra_info("sockname")[0]]
+        if name.endswith("-authz"):
+            return web.Response(status=200 if request.headers.get("cookie") == credentials.SESSION_COOKIE else 403)
+        mode = "404" if name.endswith("-wrong") else self.next_mode(endpoint)
+        while mode == "hang" and endpoint in self.modes and not transport.is_closing():
+            await asyncio.sleep(0.5)
+        if mode in ("hang", "close"):
+            transport.abort()
+        response = web.json_response({}, status=int(mode) if mode.isdigit() else 200, headers={"x-backend": "@".join(endpoint)})
+        if name == PARTNER:
+            # An open connection would hide the faults of DNS and TLS.
+            response.force_close()
+        return response
 
     def write_record(self):
         mode = self.modes.get((PARTNER, "east"))
@@ -88,12 +88,10 @@ class Backends:
 
     def set_mode(self, endpoint, mode):
         """Makes a pair of a service and a zone fail. Without a mode, it works again."""
-        with self.changed:
-            previous = self.modes.pop(endpoint, None)
-            if mode:
-                self.counters[endpoint] = itertools.count()
-                self.modes[endpoint] = mode
-            self.changed.notify_all()
+        previous = self.modes.pop(endpoint, None)
+        if mode:
+            self.counters[endpoint] = itertools.count()
+            self.modes[endpoint] = mode
         if "refuse" in (mode, previous):
             subprocess.run(["nft", "add" if mode else "delete", f"element ip backends closed {{ {ADDRESSES[endpoint]} }}"], check=True)
         if endpoint[0] == PARTNER:

@@ -23,10 +23,21 @@ E11:
   history:
     steps: [rename shop admin alone, apply]
 
+C27:
+  summary: With kubectl, a route is open between the change of its policy and its own deletion.
+  symptoms:
+    - {checks: [opened], when: [cluster, rename * with-policy]}
+  history:
+    options: [cluster]
+    steps: [rename shop admin with-policy, apply, rename shop admin with-policy, apply, rename shop admin with-policy, apply]
+
 E12:
   summary: A first patch that Envoy rejects takes every host down.
   symptoms:
     - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-patch, got 404]}
+  consequences:
+    # A valid first patch also changes the form of the tables, and can cost a request.
+    - {checks: [request-failed], when: [patch valid, got 404]}
   history:
     steps: [patch rejected, apply]
 

@@ -10,6 +10,8 @@ from chaos.product.documents import kuma
 from chaos.product.model import hostname
 from chaos.product.session import UNAVAILABLE, require
 
+# The reports, and the kinds that hold or use a secret.
+RELEVANT = re.compile("^/torii|secrets|/dataplanes/|authenticationpolicies|/gateways|/meshgateways$")
 # These stream their answers.
 WATCHES = re.compile("watch|/gateway-api/status|/standby")
 
@@ -33,7 +35,7 @@ def answers(session):
         path = template.replace("{mesh}", "default").replace("{revisions}", f"1..{revision}")
         if template.startswith(("/opaquesecrets", "/torii/proxies", "/meshes/{mesh}/dataplanes")):
             path = path.replace("{name}", name)
-        if "get" in operations and "{" not in path and not WATCHES.search(path):
+        if "get" in operations and "{" not in path and RELEVANT.search(path) and not WATCHES.search(path):
             # An endpoint can answer 5xx, for example about a proxy that is down.
             with contextlib.suppress(ConnectionError):
                 yield path, deployment.rest(path, user="viewer").body.decode(errors="replace")
