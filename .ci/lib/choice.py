@@ -93,6 +93,7 @@ def fit(states, seconds):
 def choose(states):
     """Returns the suites that CI runs."""
     candidates = by_priority(state for state in states if not state.suite.why_not_in_ci())
+    candidates = [state for state in candidates if state.is_stale or not state.suite.setup_seconds]
     if not candidates:
         return []
     # The first always runs, so that a suite that is longer than the budget runs once it is the oldest.

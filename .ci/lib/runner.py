@@ -35,7 +35,7 @@ def remove_suite_variables():
 
 def timeout_of(state):
     """Returns the seconds after which a short form counts as hung. It allows for a slow host and for first installations."""
-    return 3 * state.seconds + 20 * 60
+    return 3 * (state.seconds + state.suite.setup_seconds) + 20 * 60
 
 
 def run_suite(steps, state, full=False, checkout=None, buffered=False):

@@ -31,6 +31,8 @@ class Suite:
     not_in_ci: str = ""
     # Set if the make target is not `test-NAME`.
     make_target: str = ""
+    # What a host without caches needs before the suite can run. CI spends this only on a stale suite.
+    setup_seconds: int = 0
 
     @property
     def target(self):

@@ -15,6 +15,9 @@ CLUSTER_LANE = "cluster"
 # Most suites of this lane share target/edge and target/tools/edge.
 PROCESS_LANE = "processes"
 
+# The build of the version from which a suite upgrades, with cached dependencies.
+OLD_VERSION_SECONDS = 720
+
 # This file changes with the version of Envoy.
 ENVOY = "deploy/package/envoy.sha256"
 RUST = "*.rs *Cargo.toml Cargo.lock .cargo"
@@ -167,13 +170,13 @@ SUITES = [
         short="SEED=1",
         not_in_ci="too few seeds have run to rule out false alarms",
     ),
-    # On a new host, this and rollout-upgrade first build the old version.
     Suite(
         "upgrade",
         "upgrade and roll back a deployment under writes and traffic (OLD=commit or TORII_UPGRADE_FROM=binary; the default is the previous release)",
         'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh $OLD',
         inputs=f"{KDS} common/store common/api-types proto zone/src/storage* cli/tests/e2e/upgrade*",
         seconds=300,
+        setup_seconds=OLD_VERSION_SECONDS,
     ),
     Suite(
         "rendering",
@@ -387,6 +390,7 @@ SUITES = [
         RUN_ROLLOUT_UPGRADE,
         inputs=f"{ROLLOUTS} cli/tests/e2e/upgrade*",
         seconds=180,
+        setup_seconds=OLD_VERSION_SECONDS,
     ),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),

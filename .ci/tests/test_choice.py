@@ -93,6 +93,7 @@ class Choice(unittest.TestCase):
         states = [
             state_of("fresh", 1, day=2, stale=False),
             state_of("oldest-fresh", 1, day=1, stale=False),
+            state_of("fresh-with-setup", 1, day=0, stale=False, setup_seconds=600),
             state_of("too-long", 10, day=4),
             state_of("old", BUDGET_SECONDS // 60 - 2, day=3),
             state_of("never", 1),
