@@ -458,7 +458,7 @@ SUITES = [
         "check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)",
         f'TORII_ISOLATION_CASES="${{CASES:-400}}" TORII_ISOLATION_SEED="${{SEED:-$(date +%s)}}" {TEST} render isolation:: -- --nocapture',
         inputs=f"{ROUTING} zone/gateway-api/src common/resource/src zone/pipeline/tests/render/isolation*",
-        seconds=240,
+        seconds=480,
         short="CASES=40",
         not_in_ci="`make test-rendering` has a short form",
     ),
