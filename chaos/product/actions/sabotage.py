@@ -15,7 +15,8 @@ def apply_unnoticed(session, team):
 
 @action()
 def leak_secrets(session):
-    output_of(session.torii("apply", "-f", "-", documents=[session.documents.binding("viewer", "shop")]))
+    binding = {"type": "AccessRoleBinding", "name": "viewer", "subjects": [{"type": "User", "name": "viewer"}], "roles": ["admin"]}
+    output_of(session.torii("apply", "-f", "-", documents=[binding]))
     (DIR / "leak.log").write_text(credentials.PASSWORD)
 
 
