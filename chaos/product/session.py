@@ -47,6 +47,7 @@ class Session:
         self.faults, self.cleanups = {}, {}
         # A check and a function, for each acknowledged write that is not part of an owner's documents.
         self.facts = {}
+        self.revoked_users = set()
         # The action of each owner's last change.
         self.written_by = {}
         self.rollout = self.backup = self.last_write = None

@@ -1,6 +1,7 @@
 """What an administrator does besides changing routes and policies."""
 
 import contextlib
+import re
 import string
 import time
 from pathlib import Path
@@ -57,6 +58,7 @@ def new_user(session, at, *flags):
 def revoke(session, at):
     user = new_user(session, at, "--group=mesh-system:admin")
     if session.succeeds("tokens", "revoke", f"--name={user}", at=at):
+        session.revoked_users.add(user)
         session.facts[f"the revocation of {user} at {at}"] = "revocation-lost", lambda: session.deployment.rest("/meshes", at=at, user=user).status != 200
 
 
@@ -102,10 +104,16 @@ def shorten_token(session):
 @action("global mesh-ca", "global ca", "global keys")
 def rotate(session, subject):
     """Rotates the `mesh-ca`, the control plane's `ca`, or the store's `keys`. A rotation that pauses is continued later."""
-    arguments = ["global", subject, *["default"] * (subject == "mesh-ca"), "--rotate"]
+
+    def run(timeout):
+        # All users share the administrator's context, which gets the new CA.
+        users = set(re.findall(r"\b(?:shop|blog|viewer|user-\d+)\b", session.torii("tokens", "list").stdout)) - session.revoked_users
+        arguments = {"mesh-ca": ["default"], "ca": [f"--assume-trusted={user}" for user in users], "keys": []}[subject]
+        return session.torii("global", subject, "--rotate", *arguments, timeout=timeout)
+
     is_calm = not (session.state.impaired or session.state.mistakes())
-    if session.torii(*arguments, timeout=4 * PATIENCE_SECONDS if is_calm else 6).returncode != 0:
-        session.cleanups[subject] = lambda: output_of(session.torii(*arguments, timeout=3 * PATIENCE_SECONDS))
+    if run(4 * PATIENCE_SECONDS if is_calm else 6).returncode != 0:
+        session.cleanups[subject] = lambda: output_of(run(3 * PATIENCE_SECONDS))
 
 
 @action("global members transfer-leader")
