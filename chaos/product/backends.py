@@ -2,6 +2,8 @@
 
 import asyncio
 import itertools
+import multiprocessing.managers
+import os
 import signal
 import ssl
 import subprocess
@@ -31,24 +33,17 @@ REFUSAL_RULES = f"""table ip backends {{
 }}"""
 
 
-class Backends:
-    """Needs its own network namespace."""
+class Applications:
+    """Runs in its own process. Beside the clients' threads, it would wait for Python's lock until the proxies give up."""
 
-    def __init__(self):
+    def __init__(self, certificates):
+        # Real applications do not share their CPUs with the gateway.
+        os.nice(-10)
         self.modes, self.counters, self.tls = {}, {}, {}
-        for network in ("10.1.0.0/16", OFFICE_ADDRESS, OUTSIDE_ADDRESS):
-            subprocess.run(["ip", "route", "add", "local", network, "dev", "lo"], check=True)
-        subprocess.run(["ip", "address", "add", DNS_ADDRESS, "dev", "lo"], check=True)
-        subprocess.run(["nft", REFUSAL_RULES], check=True)
-        for state in ("valid", "expired"):
-            certificate = credentials.certificate(state, "partner")
+        for state, paths in certificates.items():
             self.tls[state] = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            self.tls[state].load_cert_chain(certificate.path, certificate.key_path)
-        self.write_record()
-        flags = ["--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts", "--local=/#/", "--local-ttl=1", "--bind-interfaces"]
-        self.dns = Process("dns", "dnsmasq", *flags, f"--listen-address={DNS_ADDRESS}", f"--addn-hosts={DIR / 'records'}")
+            self.tls[state].load_cert_chain(*paths)
         self.tls["valid"].sni_callback = self.choose_certificate
-        # With a thread for each connection, a busy host does not keep up with the proxies' health checks.
         loop = asyncio.new_event_loop()
         loop.run_until_complete(self.listen())
         threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -81,22 +76,13 @@ class Backends:
             response.force_close()
         return response
 
-    def write_record(self):
-        mode = self.modes.get((PARTNER, "east"))
-        address = CLOSED_ADDRESS if mode == "wrong-record" else ADDRESSES[PARTNER, "east"]
-        (DIR / "records").write_text("" if mode == "no-record" else f"{address} {credentials.PARTNER_HOSTNAME}\n")
-
     def set_mode(self, endpoint, mode):
-        """Makes a pair of a service and a zone fail. Without a mode, it works again."""
+        """Returns the previous mode."""
         previous = self.modes.pop(endpoint, None)
         if mode:
             self.counters[endpoint] = itertools.count()
             self.modes[endpoint] = mode
-        if "refuse" in (mode, previous):
-            subprocess.run(["nft", "add" if mode else "delete", f"element ip backends closed {{ {ADDRESSES[endpoint]} }}"], check=True)
-        if endpoint[0] == PARTNER:
-            self.write_record()
-            self.dns.child.send_signal(signal.SIGHUP)
+        return previous
 
     def next_mode(self, endpoint):
         """Returns what happens to the next request, or an empty string if it succeeds."""
@@ -106,3 +92,41 @@ class Backends:
         if mode.startswith("mostly-"):
             return mode.removeprefix("mostly-") if next(self.counters[endpoint]) % 10 else ""
         return mode
+
+
+class Manager(multiprocessing.managers.BaseManager):
+    pass
+
+
+Manager.register("Applications", Applications)
+
+
+class Backends:
+    """Needs its own network namespace."""
+
+    def __init__(self):
+        for network in ("10.1.0.0/16", OFFICE_ADDRESS, OUTSIDE_ADDRESS):
+            subprocess.run(["ip", "route", "add", "local", network, "dev", "lo"], check=True)
+        subprocess.run(["ip", "address", "add", DNS_ADDRESS, "dev", "lo"], check=True)
+        subprocess.run(["nft", REFUSAL_RULES], check=True)
+        self.write_record(None)
+        flags = ["--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts", "--local=/#/", "--local-ttl=1", "--bind-interfaces"]
+        self.dns = Process("dns", "dnsmasq", *flags, f"--listen-address={DNS_ADDRESS}", f"--addn-hosts={DIR / 'records'}")
+        certificates = {state: credentials.certificate(state, "partner") for state in ("valid", "expired")}
+        # An abstract socket belongs to the network namespace, and leaves no file.
+        manager = Manager("\0applications")
+        manager.start()
+        self.applications = manager.Applications({state: (own.path, own.key_path) for state, own in certificates.items()})
+
+    def write_record(self, mode):
+        address = CLOSED_ADDRESS if mode == "wrong-record" else ADDRESSES[PARTNER, "east"]
+        (DIR / "records").write_text("" if mode == "no-record" else f"{address} {credentials.PARTNER_HOSTNAME}\n")
+
+    def set_mode(self, endpoint, mode):
+        """Makes a pair of a service and a zone fail. Without a mode, it works again."""
+        previous = self.applications.set_mode(endpoint, mode)
+        if "refuse" in (mode, previous):
+            subprocess.run(["nft", "add" if mode else "delete", f"element ip backends closed {{ {ADDRESSES[endpoint]} }}"], check=True)
+        if endpoint[0] == PARTNER:
+            self.write_record(mode)
+            self.dns.child.send_signal(signal.SIGHUP)

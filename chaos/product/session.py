@@ -50,7 +50,7 @@ class Session:
         self.revoked_users = set()
         # The action of each owner's last change.
         self.written_by = {}
-        self.rollout = self.backup = self.last_write = None
+        self.rollout = self.backup = self.last_write = self.traffic = None
         # For each proxy, when it was seen to drop which versions of which owner.
         self.dropped = collections.defaultdict(list)
         self.changed_at, self.process_ids, self.circumstances, self.must_stop = 0, {}, {None: set()}, False
@@ -61,6 +61,10 @@ class Session:
         self.state = State(self.documents.api, self.documents.options, versions, impaired={"global"}, down=set(self.deployment.proxies))
         self.traffic = Traffic(self.deployment.proxies, self.report, self.judged)
         self.update()
+
+    def stop_traffic(self):
+        if self.traffic:
+            self.traffic.is_done.set()
 
     def log(self, message):
         print(time.strftime("%T"), message, flush=True)

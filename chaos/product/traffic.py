@@ -99,7 +99,8 @@ class Traffic:
             with self.lock:
                 client.open_requests -= 1
                 client.results.append(result)
-                self.judge(client, result, expectation, versions)
+                if not self.is_done.is_set():
+                    self.judge(client, result, expectation, versions)
         except Exception as error:
             self.error = error
 

@@ -57,6 +57,8 @@ def main():
     except Exception:
         error = traceback.format_exc()
         session.log(error)
+    # The search holds Python's lock for seconds, and the clients would time out.
+    session.stop_traffic()
     checks.logs_are_clean(session)
     executed = [position for position in executed if position < len(history.steps)]
     result = {"violations": list(session.violations), "error": error, "executed": executed, "judged": session.judged, "seconds_to_red": session.seconds_to_red}
