@@ -16,8 +16,8 @@ from chaos.product import credentials
 from chaos.product.model import TEAMS, ZONES, plain_services
 
 PORT, TLS_PORT = 8000, 8443
-STOCK, PARTNER, TCP_SERVICE = "shop-stock", "shop-partner", "platform-tcp"
-NAMES = [*(name for team in TEAMS for name in plain_services(team)), STOCK, PARTNER, TCP_SERVICE]
+STOCK, PARTNER, TCP_SERVICE, VAULT = "shop-stock", "shop-partner", "platform-tcp", "platform-vault"
+NAMES = [*(name for team in TEAMS for name in plain_services(team)), STOCK, PARTNER, TCP_SERVICE, VAULT]
 ADDRESSES = {(name, zone): f"10.1.{ZONES.index(zone)}.{number}" for number, name in enumerate(NAMES, 1) for zone in ZONES}
 ENDPOINTS = {address: endpoint for endpoint, address in ADDRESSES.items()}
 DNS_ADDRESS, CLOSED_ADDRESS = "10.1.9.1", "10.1.9.2"

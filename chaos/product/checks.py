@@ -5,7 +5,7 @@ import re
 import time
 
 from chaos.product import credentials, oracle
-from chaos.product.model import EDITED_ROUTES, PLATFORM, TEAMS, service_name
+from chaos.product.model import EDITED_ROUTES, PLATFORM, TEAMS, route_name, service_name
 from chaos.product.oracle import Flow, zone_of
 from chaos.product.session import PATIENCE_SECONDS, UNAVAILABLE
 from chaos.product.surfaces import sum_of
@@ -186,9 +186,20 @@ def route_readers(session, flow):
     readers = surfaces.of_route(key) | {"torii_resource_states": functools.partial(surfaces.states_metric, key[0])}
     if not session.state.impaired:
         readers["explain"] = functools.partial(surfaces.explain, flow.owner, flow.route, zone, session.traffic.clients[flow].uses_password)
+        if session.deployment.is_atomic(flow.owner):
+            readers["--wait"] = functools.partial(apply_again, session, flow)
         if not session.documents.is_kuma:
             readers[f"REST of {zone}"] = functools.partial(surfaces.rest, key, at=zone)
     return readers
+
+
+def apply_again(session, flow):
+    """Writes a route as it is stored, and waits for it."""
+    versions = session.state.versions[flow.owner]
+    name = route_name(flow.owner, flow.route, versions.current.routes[flow.route].suffix)
+    documents = [own for own in session.documents.of(flow.owner, versions.current, versions.stored) if own.get("metadata", own)["name"] == name]
+    result = session.torii("apply", "-f", "-", f"--owner={flow.owner}", "--wait=3s", documents=documents, user=session.deployment.author(flow.owner))
+    return result.returncode == 0, result.stderr
 
 
 def all_turn_red(session, readers, is_failing, flow):

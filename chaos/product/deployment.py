@@ -74,7 +74,7 @@ class Deployment:
 
     def rest(self, path, at="global", user=None, headers=None, send=request, **options):
         """Returns the response of the first available host of a control plane. Raises `OSError` if there is none."""
-        headers = headers or {"authorization": f"Bearer {(DIR / f'{user or at}.token').read_text()}"}
+        headers = headers or {"authorization": f"Bearer {(DIR / f'{user or at}.token').read_text()}", "content-type": "application/json"}
         for address, port in list(self.servers[at]):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 response = send(address, path, headers, host=f"{address}:{port}", server_name=address, port=port, source=None, timeout=5, **options)

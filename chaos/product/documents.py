@@ -7,7 +7,7 @@ from chaos.product import backends, credentials
 from chaos.product.model import PATHS, PLATFORM, TEAMS, ZONES, failover_sources, hostname, other, plain_services, route_name, service_name
 
 VERSION_LABEL = "example.com/version"
-TCP_PORT = 9000
+TCP_PORT, VAULT_PORT = 9000, 8080
 MESH_GATEWAY_TAGS = {"kuma.io/service": "edge"}
 GATEWAY_TAGS = {"torii.io/gateway": "platform/edge", "kuma.io/service": "edge_platform_gateway"}
 REGEX_SUFFIXES = {"regex": "(/.*)?", "invalid-regex": "(?!/login).*", "rejected-regex": r"(/\p{Garay})?"}
@@ -96,13 +96,16 @@ class Documents:
         """Returns all documents of an owner. Secrets and policies come before their targets."""
         return self.of_platform(config, version) if owner == PLATFORM else self.of_team(owner, config, version)
 
-    def of_team(self, team, config, version):
-        documents = [
-            self.secret(team, "keys", user=credentials.api_key(team, "user"), partner=credentials.api_key(team, config.key)),
-            self.secret(team, "passwords", users=f"jo:{credentials.PASSWORD_HASH}"),
-            self.secret(team, "issuer", keys=credentials.key_set()),
-            self.secret(team, "login", secret=credentials.api_key(team, "login")),
+    def login_secrets(self, owner):
+        return [
+            self.secret(owner, "passwords", users=f"jo:{credentials.PASSWORD_HASH}"),
+            self.secret(owner, "issuer", keys=credentials.key_set()),
+            self.secret(owner, "login", secret=credentials.api_key(owner, "login")),
         ]
+
+    def of_team(self, team, config, version):
+        keys = self.secret(team, "keys", user=credentials.api_key(team, "user"), partner=credentials.api_key(team, config.key))
+        documents = [keys, *self.login_secrets(team)]
         for kind, name in config.policies.items():
             if not config.routes[name].is_removed:
                 documents.append(self.policy(team, kind, team, route_name(team, name, config.routes[name].suffix), POLICIES[kind]))
@@ -203,7 +206,7 @@ class Documents:
 
     def gateway(self, secret_name):
         tls = {"mode": "TERMINATE", "certificates": [{"secret": secret_name}]} if self.is_kuma else {"certificateRefs": [{"name": secret_name}]}
-        listeners = {"tcp": {"protocol": "TCP", "port": TCP_PORT}}
+        listeners = {"tcp": {"protocol": "TCP", "port": TCP_PORT}, "vault": {"protocol": "HTTP", "port": VAULT_PORT, "hostname": "*.vault.example.com"}}
         for team in TEAMS:
             listeners[f"https-{team}"] = {"protocol": "HTTPS", "port": 443, "hostname": self.route_hostname(team), "tls": tls}
             if "wildcards" in self.options:
@@ -211,7 +214,7 @@ class Documents:
             else:
                 listeners["http"] = {"protocol": "HTTP", "port": 80}
         if self.is_kuma:
-            entries = [{**listener, "tags": {"traffic": "tcp" if name == "tcp" else "web"}} for name, listener in listeners.items()]
+            entries = [{**listener, "tags": {"traffic": "tcp" if name == "tcp" else "web", "listener": name}} for name, listener in listeners.items()]
             return kuma("MeshGateway", "edge", selectors=[{"match": self.proxy_tags}], conf={"listeners": entries})
         entries = [{**listener, "name": name, "allowedRoutes": {"namespaces": {"from": "All"}}} for name, listener in listeners.items()]
         spec = {"gatewayClassName": "torii" if "cluster" in self.options else "torii-global", "listeners": entries}
@@ -229,7 +232,7 @@ class Documents:
         return self.object(PLATFORM, GATEWAY_API, "TCPRoute", "tcp", spec=spec)
 
     def services(self):
-        return [backends.TCP_SERVICE, *(name for team in TEAMS for name in plain_services(team))]
+        return [backends.TCP_SERVICE, backends.VAULT, *(name for team in TEAMS for name in plain_services(team))]
 
     def backend_service(self, service, zone, has_endpoint=True):
         endpoints = [{"address": backends.ADDRESSES[service, zone], "port": backends.PORT}] if has_endpoint else []

@@ -43,7 +43,7 @@ def any_of(values):
 
 @dataclasses.dataclass
 class Feature:
-    """In a step, `a|b` is a choice, and TEAM, ROUTE, ZONE and PART are usually those of the episode."""
+    """In a step, `a|b` is a choice, NUMBER is any number, and TEAM, ROUTE, ZONE and PART are usually those of the episode."""
 
     steps: list
     # These come before and after the other steps of the episode.
@@ -61,8 +61,8 @@ FEATURES = {
     "mistakes": Feature(["rename TEAM ROUTE alone", "set-match TEAM ROUTE invalid-regex", "set-backend TEAM ROUTE wrong|wrong|missing", "misspell-target TEAM ROUTE"], weight=3),
     "prune": Feature(["remove TEAM ROUTE|main", "unprotect TEAM ROUTE"]),
     "rejections": Feature(["set-match TEAM ROUTE rejected-regex", "patch rejected", "replace-key shop|blog"], weight=3),
-    "authentication": Feature(["protect TEAM ROUTE api-key|password|jwt", "protect TEAM ROUTE missing-secret|dead-issuer|login", "protect-gateway api-key|none"]),
-    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none"]),
+    "authentication": Feature(["protect TEAM ROUTE api-key|password|jwt", "protect TEAM ROUTE missing-secret|dead-issuer|login", "protect-gateway api-key|none", "replace-restrictions NUMBER"]),
+    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "replace-restrictions NUMBER"]),
     "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki"]),
     "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),
@@ -86,10 +86,10 @@ FEATURES = {
     "backups": Feature(["replace-key TEAM", "revoke global", "rotate-signing-key dataplane|user"], first="back-up", last="restore"),
     "other-kinds": Feature([f"add-resources {any_of(EXTRAS['resources'])}"]),
     "other-commands": Feature([f"run-commands {any_of(EXTRAS['commands'])}"]),
-    "kills": Feature(["kill|freeze PART", "power-off PART"]),
+    "kills": Feature(["kill|freeze PART", "power-off PART"], first="keep-writing global|ZONE"),
     "restarts": Feature(["stop PART", "stop replica|west-gateway", "upgrade PART", "reload east-gateway|replica|west-gateway"], weight=3),
     "partitions": Feature([f"partition PART {MANNERS}", f"partition PART {MANNERS}", f"partition-zones {MANNERS}"], weight=3),
-    "disks": Feature(["fill-disk PART 0|20"]),
+    "disks": Feature(["fill-disk PART 0|20"], first="keep-writing global|ZONE"),
     "clocks": Feature(["shift-clock PART 30|-30|7200|-7200|259200"]),
     "backends": Feature(
         [
@@ -110,7 +110,11 @@ FEATURES = {
         options=("separate-parts", "standby"),
         focus={"ZONE": "west"},
     ),
-    "three-nodes": Feature(["kill|freeze|power-off global|node-2|node-3", f"partition global|node-2|node-3 {MANNERS}", "transfer-leader global-1|node-2|node-3"], options=("three-nodes",)),
+    "three-nodes": Feature(
+        ["kill|freeze|power-off global|node-2|node-3", f"partition global|node-2|node-3 {MANNERS}", "transfer-leader global-1|node-2|node-3", "lag-node"],
+        first="keep-writing global",
+        options=("three-nodes",),
+    ),
 }
 # A cluster has one zone, and only kubectl writes to it.
 CLUSTER_FEATURES = {
@@ -206,6 +210,8 @@ class Episode:
 
     def word(self, template):
         word = self.generator.choice(template.split("|"))
+        if word == "NUMBER":
+            return str(self.generator.randrange(1000))
         if word == "PART":
             return self.generator.choice(PARTS[self.word("ZONE")])
         if word in self.focus:
@@ -221,7 +227,7 @@ class Episode:
     def write(self, is_plain=False):
         if not self.has_edits:
             return
-        weights = [6 if feature in self.features else 0.5 if feature else 1 for feature in WRITES.values()]
+        weights = [6 if feature in self.features else 1 for feature in WRITES.values()]
         [template] = ["apply"] if is_plain or self.is_cluster else self.generator.choices(list(WRITES), weights)
         self.add(template, WRITES[template])
         if WRITES[template] == "rollouts" and self.sometimes(0.6):

@@ -158,7 +158,7 @@ class Hosts(Deployment):
             "TORII_DP_DRAIN_TIME": "4s",
             "TORII_GLOBAL_DIAGNOSTICS_ADDRESS": "0.0.0.0",
             "TORII_ZONE_DIAGNOSTICS_ADDRESS": "0.0.0.0",
-            "FAILPOINTS": FAILPOINTS,
+            "FAILPOINTS": f"{FAILPOINTS};{os.environ.get('FAILPOINTS', '')}",
         }
         if self.has_clocks:
             library = Path(f"/usr/lib/{platform.machine()}-linux-gnu/faketime/libfaketimeMT.so.1")

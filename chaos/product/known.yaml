@@ -162,7 +162,7 @@ P35:
 P36:
   summary: A failover to the standby loses a write, or takes a gateway back.
   symptoms:
-    - {checks: [write-lost], when: [standby, impaired standby | impaired west-zone, "*write-in-zone west"]}
+    - {checks: [write-lost], when: [standby, impaired standby | impaired west-zone, "*write-in-zone west | *keep-writing west"]}
     - {checks: [went-back], when: [standby, zone west, impaired standby | impaired west-zone]}
   history:
     options: [separate-parts, standby]

@@ -47,6 +47,8 @@ class Session:
         self.faults, self.cleanups = {}, {}
         # A check and a function, for each acknowledged write that is not part of an owner's documents.
         self.facts = {}
+        # Those that a restore may undo.
+        self.restorable_facts = set()
         self.revoked_users = set()
         # The action of each owner's last change.
         self.written_by = {}

@@ -120,3 +120,10 @@ def test_each_property_can_fail():
     assert outcome.error is None
     assert outcome.names == ["false-green", "no-recovery", "opened", "request-failed", "secret-logged", "secret-shown", "went-back", "write-lost"]
     assert {oracle.CHECKS[name] for name in outcome.names} == set(oracle.PROPERTIES)
+
+
+def test_lagging_node_can_fail(monkeypatch):
+    """Needs a debug build, in which this failpoint lets a zone accept an older state."""
+    monkeypatch.setenv("FAILPOINTS", "kds-from-a-lagging-replica=return")
+    outcome = run.execute("lagging-node", History("HTTPRoute", ("three-nodes",), ("lag-node", "wait 60")), "went-back")
+    assert outcome.names == ["went-back"]

@@ -156,6 +156,22 @@ def partition_zones(session, manner):
     cut(session, "between-zones", list(session.deployment.hosts.values()), "tcp PORT { 10001, 15443 }", manner)
 
 
+@action("global members transfer-leader")
+def lag_node(session):
+    """Lets a node miss a write, and then lets west reach only that node."""
+    state, hosts = session.state, session.deployment.hosts
+    require("three-nodes" in state.options and not state.impaired and not state.versions["blog"].pending)
+    session.torii("global", "members", "transfer-leader", "global-1")
+    impair(session, ["node-3", "west-link"])
+    cut(session, "node-3", [hosts["node-3"]], "tcp PORT 5686", "reset")
+    if session.write("blog", state.versions["blog"].current):
+        start = time.monotonic()
+        if not session.wait(lambda: not checks.has_version(session, "blog", "west-gateway", start), PATIENCE_SECONDS):
+            checks.drop_old_versions(session, "blog", "west-gateway")
+            session.update()
+    cut(session, "west-zone", [hosts["east"], hosts["node-2"]], f"ip ADDRESS {ADDRESSES['west']} tcp PORT 5685", "reset")
+
+
 def cut(session, name, hosts, match, manner):
     requests, responses = (match.replace("ADDRESS", address).replace("PORT", port) for address, port in [("saddr", "dport"), ("daddr", "sport")])
     for host in hosts:

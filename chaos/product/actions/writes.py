@@ -47,7 +47,7 @@ def apply_and_wait(session):
         if result and result.returncode == 0:
             is_served_at_once(session, owner)
             verdict.verify("failed-after-wait", lambda flow, own: own.is_error and flow.client != "balancer" and checks.is_predictable(session, flow, own))
-        elif result and is_calm and not any(step.startswith(("check", "apply", "plan", "roll-out")) for step in session.episode[:-1]):
+        elif result and is_calm and not any(step.startswith(("check", "apply", "plan", "roll-out", "replace-restrictions")) for step in session.episode[:-1]):
             # Later in an episode, status may still show failures that have ended.
             session.report("false-red", f"--wait fails for a valid change of {owner}: {result.stderr}", None, "surface --wait")
 
@@ -163,6 +163,7 @@ def back_up(session):
 def restore(session):
     require(session.backup)
     (path, saved, drained), state = session.backup, session.state
+    session.facts = {description: fact for description, fact in session.facts.items() if description not in session.restorable_facts}
     # `torii run` applies its files again at some time.
     in_files = {owner: {own.stored, *own.pending} for owner, own in state.versions.items() if not session.deployment.is_atomic(owner)}
     for owner, version in saved.items():
