@@ -24,7 +24,7 @@ RUST = "*.rs *Cargo.toml Cargo.lock .cargo"
 STORE = "common/store common/core chaos/src"
 KDS = "common/kds zone/src/kds_client* global/src/zones*"
 ROUTING = "zone/index zone/ir zone/translate zone/render zone/pipeline/src"
-STATUS = "common/status common/api-types/src/status* common/api/src/status* global/src/status* chaos/system/tests/status"
+STATUS = "common/status common/api-types/src/status* common/api/src/status* global/src/status*"
 FAULT_TESTS = "chaos/system/src chaos/system/tests/faults deploy/local"
 HARNESS = "chaos/run chaos/requirements.txt chaos/pytest.ini chaos/__init__.py chaos/conftest.py chaos/harness"
 LOCAL_HARNESS = f"{HARNESS} chaos/local"
@@ -44,14 +44,13 @@ RUN_PYTHON = 'chaos/run "${BIN_DIR:-$OUT/debug}"'
 BUILD_UNLESS_BIN_DIR = '{ [ -n "$BIN_DIR" ] || $BUILD; }'
 RUN_ON_CLUSTERS = f'{{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; }} && {RUN_PYTHON}'
 RUN_SCENARIOS = f"{RUN_ON_CLUSTERS} chaos/kubernetes --capture=no --scenarios"
-RUN_EDGE = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_EDGE_MINUTES="$MINUTES"}} ${{SEED:+TORII_EDGE_SEED="$SEED"}} {RUN_PYTHON} chaos/edge -k'
+RUN_EDGE = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_EDGE_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/edge -k'
 RUN_ROLLOUTS = f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_ROLLOUT_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/rollout -k'
 PRODUCT = f"{LOCAL_HARNESS} chaos/product"
 RUN_PRODUCT = (
     "chaos/product/run.py ${SEED:+--seed=$SEED} ${HISTORIES:+--histories=$HISTORIES} ${MINUTES:+--minutes=$MINUTES} "
     "${HISTORY:+--history $HISTORY} ${KNOWN:+--known $KNOWN} $ARGS"
 )
-RUN_STATUS = f'$BUILD && env ${{SEED:+TORII_STATUS_SEED="$SEED"}} {TEST} status'
 # This is the oldest commit that can be upgraded.
 RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
 RUN_MANIFESTS = f"TORII_GATEWAY_API_SOURCE=$(chaos/kubernetes/install-gateway-api source) {TEST} conformance gateway_api::manifests -- --ignored"
@@ -106,7 +105,7 @@ SUITES = [
     ),
     Suite(
         "edge",
-        "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`; SEED=n)",
+        "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`)",
         f'{RUN_EDGE} "$CASE"',
         inputs="common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge* "
         "zone/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
@@ -128,27 +127,15 @@ SUITES = [
         lane="",
     ),
     Suite(
-        "overlap",
-        "overlapping faults in a whole deployment (MINUTES=2; SEED=n replays a run; TORII_UPGRADE_FROM=binary)",
-        '$BUILD && env TORII_FAULTS_MINUTES="${MINUTES:-2}" ${SEED:+TORII_FAULTS_SEED="$SEED"} '
-        f"{TEST} faults overlap::promises -- --ignored --nocapture",
-        inputs=f"{KDS} common/store common/reconcile zone/ads/src zone/agent zone/src/engine* {FAULT_TESTS}",
-        seconds=270,
-        needs=FAULTS,
-        short="MINUTES=1",
-        full="MINUTES=60",
-        make_target="chaos-overlap",
-    ),
-    Suite(
         "product",
         "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
-        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} common/status common/api/src cli/src global/src zone/src zone/agent zone/gateway-api/src",
+        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/reconcile common/store cli/src global/src zone/src "
+        "zone/ads/src zone/agent zone/gateway-api/src",
         seconds=300,
         needs=("root", "nftables"),
         short="SEED=1 HISTORIES=4 ARGS='--episodes=2 --shrink-minutes=0'",
         full="HISTORIES=50 ARGS=--min-pairs=0.95",
-        not_in_ci="too few seeds have run to rule out false alarms",
     ),
     Suite(
         "product-known",
@@ -197,7 +184,7 @@ SUITES = [
     ),
     Suite(
         "slow",
-        "the guides, the simulation's fixed scenarios, and short forms of chaos-system and test-status",
+        "the guides, the simulation's fixed scenarios, and a short form of chaos-system",
         f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
         inputs=f"cli/src common/client common/store global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
         "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
@@ -267,24 +254,6 @@ SUITES = [
         f"$BUILD && TORII_SECURITY=long {TEST} security -- --include-ignored --nocapture",
         inputs="common/auth common/audit common/runtime common/api/src zone/src/proxies* chaos/system/src chaos/system/tests/security",
         seconds=120,
-    ),
-    Suite(
-        "status",
-        "compare every status surface with real requests and writes in 300 scenarios with faults (SEED=n replays a round)",
-        f"{RUN_STATUS} generated_rounds -- --ignored --nocapture",
-        inputs=f"{STATUS} zone/src/traffic* zone/src/engine/status* zone/agent/src/traffic* zone/agent/src/endpoint_failures*",
-        seconds=210,
-        needs=("root",),
-        # `make test-slow` runs the first 30 seeds.
-        short="SEED=30 TORII_STATUS_SCENARIOS=60 TORII_STATUS_UNTIMED=1",
-    ),
-    Suite(
-        "status-changes",
-        "compare --wait, status and explain with real requests in 200 sequences of changes (SEED=n replays one)",
-        f"{RUN_STATUS} generated_scenarios -- --ignored --nocapture",
-        inputs=f"{STATUS} zone/src/engine* cli/src/commands/wait* cli/src/commands/status*",
-        seconds=150,
-        short="TORII_STATUS_SCENARIOS=24",
     ),
     Suite(
         "telemetry",

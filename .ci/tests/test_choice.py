@@ -53,10 +53,10 @@ class List(unittest.TestCase):
 
 
 class Changes(unittest.TestCase):
-    def test_kds_selects_kuma_upgrade_and_overlap(self):
+    def test_kds_selects_kuma_upgrade_and_product(self):
         stale, chosen = after_change("common/kds/src/sender.rs")
-        self.assertLessEqual({"kuma", "upgrade", "overlap"}, stale)
-        self.assertLessEqual({"upgrade", "overlap"}, chosen)
+        self.assertLessEqual({"kuma", "upgrade", "product"}, stale)
+        self.assertLessEqual({"upgrade", "product"}, chosen)
         self.assertNotIn("kuma", chosen)
 
     def test_kube_selects_kubernetes_suites(self):

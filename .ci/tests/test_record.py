@@ -134,7 +134,7 @@ class Repository(unittest.TestCase):
         self.assertEqual((last.seconds, last.date > format_date(0)), (500, True))
 
     def test_variables_that_narrow_suite_are_removed(self):
-        narrowing = {"CASE", "SCENARIOS", "MINUTES", "BIN_DIR", "TORII_STATUS_SCENARIOS"}
+        narrowing = {"CASE", "SCENARIOS", "MINUTES", "BIN_DIR"}
         os.environ.update(dict.fromkeys([*narrowing, "TORII_KUMA_BIN"], "1"))
         runner.remove_suite_variables()
         self.assertEqual(os.environ.keys() & {*narrowing, "TORII_KUMA_BIN"}, {"TORII_KUMA_BIN"})

@@ -10,7 +10,6 @@
 
 mod control_plane;
 mod links;
-mod overlap;
 mod rest;
 mod resume;
 mod run;

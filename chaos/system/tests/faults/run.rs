@@ -17,7 +17,6 @@ static RUN_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// A test run of one or more rounds.
 pub(crate) struct Run {
-    pub(crate) seed: u64,
     pub(crate) rng: SmallRng,
     rounds: usize,
     started: Instant,
@@ -36,7 +35,6 @@ impl Run {
             .unwrap_or_else(|| minutes.map_or(FIXED_SEED, |_| rand::rng().random()));
         println!("seed {seed}");
         Self {
-            seed,
             rng: SmallRng::seed_from_u64(seed),
             rounds: 0,
             started: Instant::now(),

@@ -86,19 +86,13 @@ pub(crate) struct TwoZoneSite {
     agents: BTreeMap<SiteProcess, Server>,
     pub(crate) deployment: LocalDeployment,
     pub(crate) links: Links,
-    /// The number of proxies that each zone has when it is in sync.
-    pub(crate) proxies_per_zone: usize,
     _backends: JoinSet<std::convert::Infallible>,
 }
 
 impl TwoZoneSite {
     /// Starts all processes, without waiting for the proxies. `failpoints` applies to all control
-    /// planes. `configure` is called before the last start of each process.
-    pub(crate) async fn start(
-        options: LocalOptions,
-        failpoints: &str,
-        configure: impl Fn(SiteProcess, &Server),
-    ) -> Self {
+    /// planes.
+    pub(crate) async fn start(options: LocalOptions, failpoints: &str) -> Self {
         let mut options = options.nodes(NODES).zones(&ZONES).without_gateways();
         options.apps = false;
         // After either timeout, a zone gives up on a proxy whose link has a fault, and requests may
@@ -107,13 +101,9 @@ impl TwoZoneSite {
         options.zone_arguments.extend(timeouts.map(str::to_owned));
         let deployment = LocalDeployment::start(options).await.unwrap();
         deployment.apply(&yaml(&resources())).await.unwrap();
-        for (node, server) in deployment.globals().iter().enumerate() {
-            configure(SiteProcess::Global(node), server);
-        }
         for zone in deployment.zones() {
             let server = &zone.control_plane;
             server.set_variable("FAILPOINTS", Some(failpoints));
-            configure(SiteProcess::Zone(zone.index), server);
         }
         let links = Links::install(&deployment, failpoints).await;
         let mut backends = JoinSet::new();
@@ -135,7 +125,6 @@ impl TwoZoneSite {
                 let xds = links.address(Link::AgentToZone { zone, role });
                 server.set_flag("--cp-address", &format!("https://{xds}"));
                 server.set_flag("--drain-time", "3s");
-                configure(process, &server);
                 server.start().await.unwrap();
                 agents.insert(process, server);
             }
@@ -144,7 +133,6 @@ impl TwoZoneSite {
             agents,
             deployment,
             links,
-            proxies_per_zone: ProxyRole::ALL.len(),
             _backends: backends,
         }
     }
@@ -193,7 +181,7 @@ impl TwoZoneSite {
             let states = zone.proxies.iter().map(|proxy| proxy.state);
             if zone.connected != Some(true)
                 || !zone.has_revision(status.epoch, status.revision)
-                || !states.eq(vec![ProxyState::Acknowledged; self.proxies_per_zone])
+                || !states.eq([ProxyState::Acknowledged; ProxyRole::ALL.len()])
             {
                 return Err(format!("at revision {}: {zone:?}", status.revision));
             }

@@ -42,7 +42,7 @@ async fn resource_use_levels_off() {
     let minute = Duration::from_secs(60);
     let duration = minute * setting("TORII_SOAK_MINUTES", 60);
     let timeline = EventTimeline::start();
-    let site = TwoZoneSite::start(with_envoy(), FAILPOINTS, |_, _| {}).await;
+    let site = TwoZoneSite::start(with_envoy(), FAILPOINTS).await;
     let mesh = site::yaml(&[site::mesh("default", CERTIFICATE_LIFETIME)]);
     site.deployment.apply(&mesh).await.unwrap();
     let workload = SiteWorkload::start(&site, timeline, REQUEST_INTERVAL).await;

@@ -5,7 +5,7 @@
 mod oracle;
 mod register;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -16,9 +16,8 @@ use torii_local::{LocalError, wait_until};
 
 use crate::DEADLINE;
 use crate::run::EventTimeline;
-use crate::site::{SiteProcess, TwoZoneSite, ZONES};
-pub(crate) use oracle::{BrokenPromise, RequestPath};
-use oracle::{ChangeHistory, Restore};
+use crate::site::{TwoZoneSite, ZONES};
+use oracle::{BrokenPromise, ChangeHistory, RequestPath};
 use register::{CHANGE_HEADER, CHANGING_ROUTE, Register, service_of_change};
 
 /// Short, so that a node with a fault does not keep writes from the others.
@@ -45,9 +44,8 @@ struct Observations {
 struct State {
     /// The first violation of each promise.
     violations: BTreeMap<BrokenPromise, String>,
-    /// The paths on which requests may fail until the next convergence.
-    disrupted: BTreeSet<RequestPath>,
-    restore: Option<Restore>,
+    /// Requests may fail until the first convergence.
+    has_converged: bool,
     probes: BTreeMap<Probe, ProbeState>,
 }
 
@@ -87,7 +85,6 @@ impl SiteWorkload {
             timeline,
             state: Mutex::default(),
         });
-        observations.lock().disrupted.extend(RequestPath::all());
         let changing = (0..ZONES.len()).map(|gateway| Probe::Changing { gateway });
         let mut probers = JoinSet::new();
         for probe in RequestPath::all().map(Probe::Fixed).chain(changing) {
@@ -129,30 +126,6 @@ impl SiteWorkload {
         join_all(writers).await.remove(0)
     }
 
-    /// Allows requests on these paths to fail until the next convergence.
-    pub(crate) fn disrupt(&self, paths: impl IntoIterator<Item = RequestPath>) {
-        self.observations.lock().disrupted.extend(paths);
-    }
-
-    /// Returns the last change to the route. It is final after [`converge`](Self::converge).
-    pub(crate) fn last_change(&self) -> u64 {
-        self.route.last_attempt()
-    }
-
-    /// Allows the route to return to the change `backup` while `restore` runs, and allows each
-    /// gateway to follow later.
-    pub(crate) async fn during_restore(&self, backup: u64, restore: impl Future<Output = ()>) {
-        let allow = |last_undone| {
-            self.observations.lock().restore = Some(Restore {
-                backup,
-                last_undone,
-            });
-        };
-        allow(u64::MAX);
-        restore.await;
-        allow(self.last_change());
-    }
-
     /// Waits until the deployment is in sync, a new write to each zone has reached the global
     /// control plane, and a later write to that has reached every gateway. Changes that the faults
     /// caused precede those writes, so from then on no request may fail.
@@ -185,20 +158,8 @@ impl SiteWorkload {
         }
         let is_served = || async { self.observations.lock().check_served(change) };
         wait_until("every gateway serves the last write", timeout, is_served).await?;
-        self.observations.lock().disrupted.clear();
+        self.observations.lock().has_converged = true;
         Ok(())
-    }
-
-    /// Records that a process exited although no fault explains it.
-    pub(crate) fn report_exit(&self, process: SiteProcess, reason: &str) {
-        let message = format!("{process:?}: {reason}");
-        self.observations.report(BrokenPromise::Exit, message);
-    }
-
-    /// Returns a function with which other clients record violations.
-    pub(crate) fn reporter(&self) -> impl Fn(BrokenPromise, String) + Send + use<> {
-        let observations = Arc::clone(&self.observations);
-        move |promise, message| observations.report(promise, message)
     }
 
     /// Returns the first violation of each promise.
@@ -269,13 +230,10 @@ impl State {
             Err(failure) => {
                 state.consecutive_successes = 0;
                 state.last_failure.clone_from(&failure);
-                let may_fail = self.disrupted.iter().any(|path| match probe {
-                    Probe::Fixed(fixed) => fixed == *path,
-                    Probe::Changing { gateway } => gateway == path.gateway,
-                });
-                return may_fail
-                    .then_some(())
-                    .ok_or((BrokenPromise::FailedRequest, failure));
+                if self.has_converged {
+                    return Err((BrokenPromise::FailedRequest, failure));
+                }
+                return Ok(());
             }
         };
         state.change = change;
@@ -289,7 +247,7 @@ impl State {
             let message = format!("service {body} responded instead of {service}");
             return Err((BrokenPromise::WrongBackend, message));
         }
-        let observed = state.history.observe(change, self.restore);
+        let observed = state.history.observe(change);
         observed.map_err(|message| (BrokenPromise::OlderRevision, message))
     }
 

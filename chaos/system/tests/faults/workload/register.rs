@@ -58,10 +58,6 @@ impl Register {
         }
     }
 
-    pub(super) fn last_attempt(&self) -> u64 {
-        self.state.lock().unwrap().last_attempt
-    }
-
     pub(super) fn acknowledged(&self) -> u64 {
         self.state.lock().unwrap().acknowledged
     }
@@ -71,9 +67,7 @@ impl Register {
     pub(super) async fn write(&self, observations: &Observations) -> Result<u64, String> {
         let name = self.name();
         let observe = |change| {
-            // A restore does not affect what zones own.
-            let restore = observations.lock().restore.filter(|_| self.zone.is_none());
-            let observed = self.state.lock().unwrap().history.observe(change, restore);
+            let observed = self.state.lock().unwrap().history.observe(change);
             if let Err(message) = observed {
                 observations.report(BrokenPromise::LostWrite, format!("{name}: {message}"));
             }
