@@ -48,7 +48,8 @@ pub use responses::{
     ResponseBody, SameSite, SessionPersistencePolicy,
 };
 pub use target::{
-    EdgeTarget, ROUTES_WITH_FILTERS, TargetReference, filter_references, is_tenant, targets,
+    EdgeTarget, ExemptRoute, Exemptions, ROUTES_WITH_FILTERS, TargetReference, filter_references,
+    is_tenant, targets,
 };
 
 use target::TargetScope;

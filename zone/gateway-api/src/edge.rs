@@ -20,6 +20,7 @@ use torii_ir::edge::{
 use torii_ir::tls::CaBundle;
 use torii_ir::{PathRewrite, Secret, SecretName, Source};
 use torii_resource::ResourceKey;
+use torii_resource::edge::Exemptions;
 use torii_resource::gateway_api::{BackendRef, CorsFilter};
 use torii_resource::tags::Tags;
 
@@ -38,6 +39,8 @@ pub struct ResolvedPolicy {
     pub precedence: (i64, String, bool),
     /// Whether the AuthenticationPolicy of a ListenerSet or route may replace this one.
     pub is_overridable: bool,
+    /// The routes that it leaves out where it is attached to a listener.
+    pub exemptions: Exemptions,
     /// The headers that the policy sets, in lowercase. Clients cannot send them, even where another
     /// policy replaces this one.
     pub identity_headers: Vec<String>,

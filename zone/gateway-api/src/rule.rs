@@ -201,7 +201,7 @@ impl CheckedRules {
 }
 
 /// Returns whether something may refuse the rule's requests that need not apply to another rule: a
-/// filter, a policy of the rule or its route, or an overridable policy of a parent.
+/// filter, a policy of the rule or its route, or a policy of a parent that has exceptions.
 fn is_protected(
     name: Option<&str>,
     filters: &[api::Filter],
@@ -229,7 +229,7 @@ fn is_protected(
                 .insert(ResolverInput::Policies(key.clone()));
             let mut policies = backends.edge.targeting(key);
             if policies
-                .any(|(policy, _)| policy.resolved.is_overridable && policy.resolved.restricts())
+                .any(|(policy, _)| policy.resolved.has_exceptions() && policy.resolved.restricts())
             {
                 return true;
             }

@@ -16,10 +16,11 @@ use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 use torii_gateway_api::edge::{
-    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, ResolvedPolicy,
+    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel, ResolvedPolicy,
 };
 use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
+use torii_resource::edge::Exemptions;
 use torii_resource::hostname::covers;
 use torii_status_proto::status::v1::Severity;
 
@@ -49,12 +50,34 @@ pub(crate) struct ListenerCombination {
     combination: Combination,
 }
 
+/// How the policies of a rule differ from those of its listener.
+#[derive(Debug, Default)]
+pub(crate) struct RulePolicies {
+    added: Vec<AttachedPolicy>,
+    exempt: Vec<AttachedPolicy>,
+}
+
 impl ListenerEdge {
+    /// Returns the policies of a rule that has `added`. `is_exempt` says whether a list names the rule.
+    pub(crate) fn for_rule(
+        &self,
+        added: Vec<AttachedPolicy>,
+        is_exempt: impl Fn(&Exemptions) -> bool,
+    ) -> RulePolicies {
+        let mut exempt = Vec::new();
+        for own in self.attached.iter().chain(&added) {
+            if own.level < PolicyLevel::Route && is_exempt(&own.policy.exemptions) {
+                exempt.push(own.clone());
+            }
+        }
+        RulePolicies { added, exempt }
+    }
+
     /// Combines the listener's own policies. `secure` says whether it terminates TLS.
     pub(crate) fn combine(&self, secure: bool) -> ListenerCombination {
         ListenerCombination {
             secure,
-            combination: Combination::new(self.attached.iter().collect(), self, secure),
+            combination: Combination::new(&RulePolicies::default(), self, secure),
         }
     }
 
@@ -92,7 +115,7 @@ impl ListenerEdge {
         &self,
         shared: &ListenerCombination,
         matches: &mut [ir::Route],
-        own: impl Fn(usize) -> Vec<AttachedPolicy>,
+        own: impl Fn(usize) -> RulePolicies,
         is_grpc: impl Fn(&str) -> bool,
         table: &str,
         report: &mut Diagnostics,
@@ -101,13 +124,11 @@ impl ListenerEdge {
         for route in matches {
             let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
                 let (own, combined) = (own(route.id.rule), &mut None);
-                let combination = match &own[..] {
-                    [] => &shared.combination,
-                    own => combined.insert(Combination::new(
-                        self.attached.iter().chain(own).collect(),
-                        self,
-                        shared.secure,
-                    )),
+                let differs = !own.added.is_empty() || !own.exempt.is_empty();
+                let combination = if differs {
+                    combined.insert(Combination::new(&own, self, shared.secure))
+                } else {
+                    &shared.combination
                 };
                 needed.extend(
                     combination
@@ -116,7 +137,7 @@ impl ListenerEdge {
                         .filter(|policy| !shared.combination.needed.contains(policy))
                         .cloned(),
                 );
-                if !own.is_empty() {
+                if differs {
                     combination.report(table, report);
                 }
                 (

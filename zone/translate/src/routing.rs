@@ -22,6 +22,7 @@ use std::sync::Arc;
 use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics};
+use torii_resource::edge::Exemptions;
 
 use crate::edge::ListenerEdge;
 use crate::kuma::backend::{ClusterRef, RouteResource};
@@ -50,6 +51,9 @@ pub(crate) trait RouteSource<R> {
     /// Returns the edge policies of a route's rule, whose index is that of its [`ir::RouteId`]. They must
     /// change only with the route's `Arc` or with `listener`.
     fn policies(&self, route: &R, rule: usize, listener: &ListenerEdge) -> Vec<AttachedPolicy>;
+
+    /// Returns whether `exemptions` has a route's rule.
+    fn is_exempt(&self, route: &R, rule: usize, exemptions: &Exemptions) -> bool;
 
     /// Returns those of the translated `matches` of a route that the host `domain` gets.
     fn matches_on<'m>(

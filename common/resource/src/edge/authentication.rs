@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::target::{ExemptRoute, check_exempt_routes};
 use super::values::{is_token, secure_url};
 use super::{KeyRef, NameRef, TargetReference};
 use crate::gateway_api::{NamespacedName, SourceMeta, descriptor};
@@ -18,6 +19,9 @@ pub struct AuthenticationPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
+    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exempt_routes: Vec<ExemptRoute>,
     /// Requires a JSON Web Token in the header `Authorization: Bearer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jwt: Option<JwtAuthentication>,
@@ -171,6 +175,7 @@ pub struct BasicAuthentication {
 
 impl AuthenticationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
         checker.exactly_one(&[
             ("jwt", self.jwt.is_some()),
             ("oidc", self.oidc.is_some()),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::TargetReference;
 use super::authentication::check_claim;
+use super::target::{ExemptRoute, check_exempt_routes};
 use crate::gateway_api::BackendRef;
 use crate::json_kind::GoDuration;
 use crate::validation::{FieldChecker, check_root};
@@ -17,6 +18,9 @@ pub struct AuthorizationPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
+    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exempt_routes: Vec<ExemptRoute>,
     /// Restricts the client's address. The only field that also applies to TCP and TLS routes.
     #[serde(rename = "sourceIPs")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -220,6 +224,7 @@ impl ExternalAuthFilter {
 
 impl AuthorizationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
         let is_empty = self.source_ips.is_none() && self.allow.is_none() && self.external.is_none();
         checker.reject_if(
             is_empty,

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::authentication::check_claim;
+use super::target::{ExemptRoute, check_exempt_routes};
 use super::values::size;
 use super::{FailureAction, TargetReference};
 use crate::json_kind::{GoDuration, IntOrString};
@@ -17,6 +18,9 @@ pub struct RateLimitPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
+    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exempt_routes: Vec<ExemptRoute>,
     /// The number of requests that pass in each interval. The others get 429. Required.
     pub requests: u32,
     /// From 1s to 24h. It starts with a client's first request. Required.
@@ -60,6 +64,7 @@ pub enum LimitMode {
 
 impl RateLimitPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
         checker.positive("requests", Some(self.requests));
         checker.reject_if(
             self.interval.is_none(),
@@ -92,6 +97,9 @@ pub struct BodyLimitPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
+    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exempt_routes: Vec<ExemptRoute>,
     /// A size such as `10Mi`. A larger request gets 413. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_request_size: Option<IntOrString>,
@@ -99,6 +107,7 @@ pub struct BodyLimitPolicy {
 
 impl BodyLimitPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
         let limit = self.max_request_size.as_ref();
         checker.required(
             "maxRequestSize",

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::PolicySpec;
 use crate::gateway_api::{self as api, NamespacedName, SourceMeta, label};
 use crate::meta::{Resource, ResourceKey};
 use crate::tags::Tags;
@@ -13,6 +14,7 @@ use crate::validation::FieldChecker;
 
 /// Each target can add an entry to the status, which has room for this many.
 const MAX_TARGETS: usize = 16;
+const MAX_EXEMPT_ROUTES: usize = 64;
 
 /// A gateway or route that a policy applies to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -224,4 +226,75 @@ pub fn filter_references(route: &Resource) -> BTreeSet<ResourceKey> {
         Some(ResourceKey::new(kind, "", &name.resource_name()))
     });
     keys.collect()
+}
+
+/// A route that the policy of a gateway leaves out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ExemptRoute {
+    /// `HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required.
+    pub kind: String,
+    /// Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+    pub name: String,
+    /// By default that of the policy. Only for the kinds of Gateway API.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Exempts only the rule with this name. Only for the kinds of Gateway API.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub section_name: Option<String>,
+}
+
+/// The `exemptRoutes` of a stored policy.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Exemptions(Vec<ExemptRoute>);
+
+impl Exemptions {
+    /// Reads those of a policy in `namespace`.
+    pub fn of(spec: &PolicySpec, namespace: &str) -> Self {
+        let mut routes = match spec {
+            PolicySpec::Authentication(own) => own.exempt_routes.clone(),
+            PolicySpec::Authorization(own) => own.exempt_routes.clone(),
+            PolicySpec::BodyLimit(own) => own.exempt_routes.clone(),
+            PolicySpec::RateLimit(own) => own.exempt_routes.clone(),
+            _ => Vec::new(),
+        };
+        for route in routes.iter_mut().filter(|own| api::is_kind(&own.kind)) {
+            let namespace = route.namespace.as_deref().unwrap_or(namespace);
+            route.name = NamespacedName::new(namespace, &route.name).resource_name();
+        }
+        Self(routes)
+    }
+
+    /// Returns whether a rule of the route with this kind and stored name is exempt.
+    pub fn contains(&self, kind: &str, name: &str, rule: Option<&str>) -> bool {
+        self.0.iter().any(|own| {
+            own.kind == kind
+                && own.name == api::original_name(kind, name)
+                && (own.section_name.is_none() || own.section_name.as_deref() == rule)
+        })
+    }
+}
+
+pub(super) fn check_exempt_routes(
+    routes: &[ExemptRoute],
+    targets: &[TargetReference],
+    checker: &mut FieldChecker<'_>,
+) {
+    let reason = format_args!("must have at most {MAX_EXEMPT_ROUTES} entries");
+    checker.reject_if(routes.len() > MAX_EXEMPT_ROUTES, "exemptRoutes", reason);
+    let has_gateway = targets.iter().any(|own| !own.kind.ends_with("Route"));
+    let reason = "needs a Gateway, ListenerSet or MeshGateway in targetRefs";
+    checker.reject_if(!routes.is_empty() && !has_gateway, "exemptRoutes", reason);
+    checker.each("exemptRoutes", routes, |route, checker| {
+        let kinds = TargetScope::Routes.kinds();
+        if !kinds.contains(&&*route.kind) {
+            return checker.reject("kind", format_args!("must be one of {}", kinds.join(", ")));
+        }
+        checker.reject_if(route.name.is_empty(), "name", "must be set");
+        if !api::is_kind(&route.kind) {
+            let reason = "is only for the kinds of Gateway API";
+            checker.reject_if(route.namespace.is_some(), "namespace", reason);
+            checker.reject_if(route.section_name.is_some(), "sectionName", reason);
+        }
+    });
 }

@@ -316,6 +316,28 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              exemptRoutes:
+                description: >-
+                  The routes of the targeted gateways and listeners that the policy does not
+                  apply to. At most 64.
+                items:
+                  description: A route that the policy of a gateway leaves out.
+                  properties:
+                    kind:
+                      description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    name:
+                      description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                      type: string
+                    namespace:
+                      description: By default that of the policy. Only for the kinds of Gateway API.
+                      type: string
+                    sectionName:
+                      description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               jwt:
                 description: "Requires a JSON Web Token in the header `Authorization: Bearer`."
                 properties:
@@ -706,6 +728,28 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              exemptRoutes:
+                description: >-
+                  The routes of the targeted gateways and listeners that the policy does not
+                  apply to. At most 64.
+                items:
+                  description: A route that the policy of a gateway leaves out.
+                  properties:
+                    kind:
+                      description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    name:
+                      description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                      type: string
+                    namespace:
+                      description: By default that of the policy. Only for the kinds of Gateway API.
+                      type: string
+                    sectionName:
+                      description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               external:
                 description: A service that must allow each request.
                 properties:
@@ -1008,6 +1052,28 @@ spec:
               Limits the size of request bodies, without buffering them. WebSockets and
               GRPCRoutes are exempt.
             properties:
+              exemptRoutes:
+                description: >-
+                  The routes of the targeted gateways and listeners that the policy does not
+                  apply to. At most 64.
+                items:
+                  description: A route that the policy of a gateway leaves out.
+                  properties:
+                    kind:
+                      description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    name:
+                      description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                      type: string
+                    namespace:
+                      description: By default that of the policy. Only for the kinds of Gateway API.
+                      type: string
+                    sectionName:
+                      description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               maxRequestSize:
                 description: A size such as `10Mi`. A larger request gets 413. Required.
                 x-kubernetes-int-or-string: true
@@ -14187,6 +14253,28 @@ spec:
               targets and all replicas of a gateway in one zone. Every RateLimitPolicy of a request
               applies.
             properties:
+              exemptRoutes:
+                description: >-
+                  The routes of the targeted gateways and listeners that the policy does not
+                  apply to. At most 64.
+                items:
+                  description: A route that the policy of a gateway leaves out.
+                  properties:
+                    kind:
+                      description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    name:
+                      description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                      type: string
+                    namespace:
+                      description: By default that of the policy. Only for the kinds of Gateway API.
+                      type: string
+                    sectionName:
+                      description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               interval:
                 description: From 1s to 24h. It starts with a client's first request. Required.
                 type: string

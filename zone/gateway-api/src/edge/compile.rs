@@ -8,7 +8,7 @@ use torii_ir::edge as ir;
 use torii_ir::tls::CaBundle;
 use torii_ir::{Duration, PathRewrite, ResourceRef, Source};
 use torii_resource::Resource;
-use torii_resource::edge::{self as spec, KeyRef, NameRef, PolicySpec, values};
+use torii_resource::edge::{self as spec, Exemptions, KeyRef, NameRef, PolicySpec, values};
 use torii_resource::gateway_api::status::ApiCondition;
 use torii_resource::gateway_api::{BackendRef, CorsFilter, NamespacedName, SourceMeta};
 use torii_resource::json_kind::{GoDuration, IntOrString};
@@ -69,6 +69,10 @@ pub(crate) fn policy(
         }
         _ => Vec::new(),
     };
+    let exemptions = match &spec {
+        Ok(spec) => Exemptions::of(spec, &meta.name.namespace),
+        Err(_) => Exemptions::default(),
+    };
     let content = spec.and_then(|spec| reader.content(spec));
     let failure = content.as_ref().err().cloned();
     let resolved = ResolvedPolicy {
@@ -76,6 +80,7 @@ pub(crate) fn policy(
         kind,
         precedence: meta.precedence(),
         is_overridable,
+        exemptions,
         identity_headers,
         content: content.map_err(|why| PolicyFailure {
             is_pending: why.is_pending(),
@@ -108,6 +113,7 @@ pub(crate) fn filter(
         kind: "AuthorizationPolicy",
         precedence: route.precedence(),
         is_overridable: false,
+        exemptions: Exemptions::default(),
         identity_headers: identity_headers(service),
         content: Ok(content),
     })

@@ -82,6 +82,11 @@ impl ResolvedPolicy {
         edge::is_restriction(self.kind) && self.content != Ok(PolicyContent::Authentication(None))
     }
 
+    /// Returns whether some routes of its listeners may be without the policy.
+    pub(crate) fn has_exceptions(&self) -> bool {
+        self.is_overridable || self.exemptions != edge::Exemptions::default()
+    }
+
     /// Returns the authorization service, and the protocol that it speaks.
     pub(crate) fn service(&self) -> Option<(&BackendRef, BackendUse)> {
         let Ok(PolicyContent::Authorization {

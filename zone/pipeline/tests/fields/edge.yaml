@@ -8,6 +8,7 @@ anchors:
 - &body {oneOf: [{inline: a}, {configMapRef: {name: texts, key: a}}]}
 - &api {group: '', kind: Service, name: api, namespace: shop, port: 80}
 - &on_gateway [{kind: Gateway, name: edge}]
+- &exempt [{kind: {oneOf: [HTTPRoute, GRPCRoute]}, name: a, namespace: shop, sectionName: a}]
 - &jwt {type: AuthenticationPolicy, name: jwt.shop, spec: {targetRefs: *on_gateway, jwt: {providers: [{issuer: 'https://id.example'}]}}}
 - &api_key {type: AuthenticationPolicy, name: keys.shop, spec: {targetRefs: *on_gateway, apiKey: {secretRef: {name: keys}}}}
 - &keys {type: OpaqueSecret, name: keys.shop, spec: {data: {a: a}}}
@@ -57,6 +58,10 @@ cases:
 - - {type: AuthenticationPolicy, name: a.shop, spec: {targetRefs: *on_gateway, apiKey: {secretRef: {name: keys}}, overridable: true}}
   - {type: AuthenticationPolicy, name: b.shop, spec: {targetRefs: [{kind: HTTPRoute, name: a}], none: {}}}
 - [*keys, *api_key]
+- [{type: AuthenticationPolicy, name: a.shop, spec: {targetRefs: *on_gateway, exemptRoutes: *exempt, apiKey: {secretRef: {name: keys}}}}, *keys]
+- [{type: AuthorizationPolicy, name: a.shop, spec: {targetRefs: *on_gateway, exemptRoutes: *exempt, sourceIPs: {allow: [192.0.2.1]}}}]
+- [{type: BodyLimitPolicy, name: a.shop, spec: {targetRefs: *on_gateway, exemptRoutes: *exempt, maxRequestSize: 1Ki}}]
+- [{type: RateLimitPolicy, name: a.shop, spec: {targetRefs: *on_gateway, exemptRoutes: *exempt, requests: 1, interval: 1s, key: [{clientAddress: true}]}}]
 - - type: AuthorizationPolicy
     name: a.shop
     spec:

@@ -2,13 +2,15 @@
 //!
 //! All AuthorizationPolicies and RateLimitPolicies apply. Of any other kind, the most specific policy
 //! wins as a whole, and then the oldest. An AuthenticationPolicy yields to that of another object only if
-//! it is `overridable`.
+//! it is `overridable`. A listener's limit by identity skips the rules that are exempt from authentication.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_gateway_api::edge::{AttachedPolicy, GlobalTraffic, PolicyContent, ResolvedPolicy};
+use torii_gateway_api::edge::{
+    AttachedPolicy, GlobalTraffic, PolicyContent, PolicyLevel, ResolvedPolicy,
+};
 use torii_ir::edge::{
     AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule, LimitKey,
     MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit, Underscores,
@@ -16,7 +18,7 @@ use torii_ir::edge::{
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::{ZoneList, is_restriction};
 
-use super::{ListenerEdge, cors, needs, report_not_applied};
+use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
 
 /// The effect of some policies.
 #[derive(Clone, Debug, Default)]
@@ -57,15 +59,12 @@ pub(super) enum Cause {
 }
 
 impl Combination {
-    pub(super) fn new(
-        mut attached: Vec<&AttachedPolicy>,
-        listener: &ListenerEdge,
-        secure: bool,
-    ) -> Self {
+    pub(super) fn new(rule: &RulePolicies, listener: &ListenerEdge, secure: bool) -> Self {
         let mut result = Self {
             policies: HttpPolicies::none(),
             ..Self::default()
         };
+        let mut attached = Vec::from_iter(listener.attached.iter().chain(&rule.added));
         if attached.is_empty() {
             return result;
         }
@@ -73,6 +72,10 @@ impl Combination {
             identity_headers: identity_headers(&attached, listener),
             ..HttpPolicies::default()
         };
+        let mut kinds = attached.iter().map(|own| own.policy.kind);
+        let has_authentication = kinds.any(|kind| kind == "AuthenticationPolicy");
+        // The clients of an exempt route must not send the identity headers either.
+        attached.retain(|own| !rule.exempt.contains(own));
         // The sort is stable, which keeps the order of a rule's filters.
         attached.sort_by(|left, right| {
             (left.level, &left.policy.precedence).cmp(&(right.level, &right.policy.precedence))
@@ -81,6 +84,10 @@ impl Combination {
         // The other policies depend on the authentication.
         selected.sort_by_key(|own| own.policy.kind != "AuthenticationPolicy");
         for own in selected {
+            let is_anonymous = has_authentication && policies.authentication.is_none();
+            if is_anonymous && own.level < PolicyLevel::Route && limits_by_identity(&own.policy) {
+                continue;
+            }
             let added = match &own.policy.content {
                 Ok(content) => result.add(own, content, &mut policies, listener, secure),
                 Err(failure) => Err((
@@ -283,6 +290,21 @@ impl Combination {
     }
 }
 
+fn limits_by_identity(policy: &ResolvedPolicy) -> bool {
+    let Ok(PolicyContent::RateLimit {
+        limit,
+        is_by_client,
+    }) = &policy.content
+    else {
+        return false;
+    };
+    *is_by_client
+        || limit
+            .key
+            .iter()
+            .any(|own| matches!(own, LimitKey::Claim(_)))
+}
+
 /// Identifies the policies of which only one applies. A rewrite does not replace a direct response.
 fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
     (
@@ -338,7 +360,7 @@ fn check_identity(
     let message = if rule.any_of.iter().any(|allowed| !allowed.claims.is_empty())
         && !has_token(policies)
     {
-        "claims need a verified token: add an AuthenticationPolicy with jwt or oidc"
+        "claims need a verified token: add an AuthenticationPolicy with jwt or oidc, or list the route in exemptRoutes"
     } else if reads_certificate
         && listener
             .verification

@@ -7,6 +7,7 @@ use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::{GatewayGroupView, IndexedRoute, ListenerView};
 use torii_ir::{self as ir, Diagnostics, Fallback, HeaderAction, HeaderEdit, ResourceRef};
 use torii_resource::ResourceKey;
+use torii_resource::edge::Exemptions;
 
 use crate::edge::{self, ListenerEdge};
 use crate::kuma::backend::RouteResource;
@@ -130,6 +131,10 @@ impl RouteSource<IndexedRoute> for RouteContext<'_> {
         policies_of([&route.key], is_own, listener)
     }
 
+    fn is_exempt(&self, route: &IndexedRoute, _: usize, exemptions: &Exemptions) -> bool {
+        exemptions.contains(route.key.kind.as_str(), &route.key.name, None)
+    }
+
     fn redirect_loop_warning(&self) -> String {
         redirect_loop_warning(self.secure)
     }
@@ -149,6 +154,12 @@ impl RouteSource<HostRule> for RouteContext<'_> {
             .map(|(backend, reference)| (RouteResource::Policy(backend.policy.clone()), reference))
             .collect();
         TranslatedRoute { matches, clusters }
+    }
+
+    /// Another route must not gain the exemption by repeating the match.
+    fn is_exempt(&self, rule: &HostRule, _: usize, exemptions: &Exemptions) -> bool {
+        let mut routes = rule.merged.routes.iter();
+        routes.all(|own| exemptions.contains(own.kind, &own.key.name, None))
     }
 
     fn policies(&self, rule: &HostRule, _: usize, listener: &ListenerEdge) -> Vec<AttachedPolicy> {

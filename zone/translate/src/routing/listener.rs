@@ -129,7 +129,10 @@ impl CachedListener {
             let mut report = Diagnostics::default();
             let mut translated = source.translate(route, &mut self.traffic, &mut report);
             let edge = &self.settings.edge;
-            let own = |rule| source.policies(route, rule, edge);
+            let own = |rule| {
+                let is_exempt = |all: &_| source.is_exempt(route, rule, all);
+                edge.for_rule(source.policies(route, rule, edge), is_exempt)
+            };
             let is_grpc = |cluster: &str| {
                 let mut references = translated.clusters.iter().map(|(_, reference)| reference);
                 references.any(|own| {

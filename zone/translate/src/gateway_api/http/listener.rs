@@ -10,6 +10,7 @@ use torii_gateway_api::edge::AttachedPolicy;
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
 use torii_index::ListenerPolicies;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
+use torii_resource::edge::Exemptions;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::hostname::{covers, specificity};
 use torii_status_proto::status::v1::Severity;
@@ -204,6 +205,11 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
     ) -> Vec<AttachedPolicy> {
         let rule = route.rules.get(rule).filter(|rule| !rule.is_invalid);
         rule.map(|rule| rule.policies.to_vec()).unwrap_or_default()
+    }
+
+    fn is_exempt(&self, route: &ResolvedRoute, rule: usize, exemptions: &Exemptions) -> bool {
+        let rule = route.rules.get(rule).and_then(|own| own.name.as_deref());
+        exemptions.contains(route.resource.kind, &route.resource.name, rule)
     }
 
     /// Selects the matches for the narrowest of the route's hostnames that covers `domain`.

@@ -506,6 +506,18 @@ sections:
       requests:
       - {send: GET /own, status: 401}
       - {send: GET /own, headers: ['x-api-key: key-of-shop'], status: 200, backend: {'x-client: shop': 1, key-of-shop: 0}}
+  - name: The policies of a gateway can exempt a route.
+    given:
+      routes: [{}]
+      resources:
+      - *keys
+      - {type: AuthenticationPolicy, on_gateway: {apiKey: {secretRef: {name: keys}}, exemptRoutes: &exempt [{kind: $ROUTE_KIND, name: route-0}]}}
+      - {type: AuthorizationPolicy, on_gateway: {sourceIPs: {allow: [192.0.2.1]}, exemptRoutes: *exempt}}
+    expect:
+      may_report: *affected
+      requests:
+      - {send: GET $PATH, status: 403}
+      - {send: GET /own, headers: ['x-client: forged'], status: 200, backend: {forged: 0}}
   - name: A route can replace an `overridable` authentication.
     given:
       routes: [{}]
