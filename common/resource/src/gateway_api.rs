@@ -15,6 +15,7 @@ mod admission;
 mod crd;
 mod gateway;
 mod http_route;
+pub mod matches;
 mod meta;
 mod policy;
 mod reference;

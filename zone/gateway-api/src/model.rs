@@ -10,9 +10,10 @@ use std::time::Duration;
 use imbl::OrdMap;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
-use torii_ir::{self as ir, HeaderEdits, HttpMatch, PathRewrite, ResourceRef, Source};
+use torii_ir::{self as ir, HeaderEdits, PathRewrite, ResourceRef, Source};
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::acceptance::intersection;
+pub use torii_resource::gateway_api::matches::ResolvedMatch;
 use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
 
 use crate::edge::AttachedPolicy;
@@ -247,18 +248,6 @@ pub struct ResolvedRule {
     pub retry: Option<Box<ResolvedRetry>>,
     /// The edge policies of the rule and its route, and its `ExternalAuth` filters in document order.
     pub policies: Box<[AttachedPolicy]>,
-}
-
-/// A match of a rule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResolvedMatch {
-    /// Index in the rule's `matches`.
-    pub index: usize,
-    /// The conditions. A gRPC method is a condition on the path.
-    pub matcher: HttpMatch,
-    /// For a GRPCRoute, the lengths of the service and of the method. Longer ones win, before the
-    /// number of headers counts. `(0, 0)` for an HTTPRoute.
-    pub grpc_lengths: (usize, usize),
 }
 
 /// A redirect.

@@ -2,13 +2,12 @@
 //! route table, so an invalid rule is replaced here by one that fails its own requests.
 
 mod filter;
-mod matches;
 mod widen;
 
 use std::time::Duration;
 
 use torii_resource::duration::parse_nanos;
-use torii_resource::gateway_api as api;
+use torii_resource::gateway_api::{self as api, matches};
 
 use crate::backend::RouteBackends;
 use crate::dependencies::ResolverInput;

@@ -7,6 +7,7 @@ use torii_ir::header::{validate_name, validate_text};
 use torii_ir::{
     HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus, ResourceRef,
 };
+use torii_resource::gateway_api::matches::literal_path;
 use torii_resource::{ResourceKey, edge, gateway_api as api, hostname};
 
 use crate::backend::RouteBackends;
@@ -18,7 +19,6 @@ use crate::model::{
     RouteKind,
 };
 use crate::reference::ApiFailure;
-use crate::rule::matches::literal_path;
 
 const MILLION: u64 = 1_000_000;
 

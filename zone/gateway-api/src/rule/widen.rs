@@ -3,9 +3,8 @@
 //! reach a rule without its policies.
 
 use torii_ir::{HttpMatch, PathMatch};
-use torii_resource::gateway_api::{self as api, acceptance::check_regex};
+use torii_resource::gateway_api::{self as api, acceptance::check_regex, matches};
 
-use super::matches;
 use crate::model::ResolvedMatch;
 
 pub(super) fn http(index: usize, spec: &api::HttpRouteMatch) -> ResolvedMatch {

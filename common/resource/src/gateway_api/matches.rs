@@ -1,11 +1,9 @@
 //! Converts the matches of HTTPRoutes and GRPCRoutes. An error starts with the field's path within
 //! the match.
 
-use torii_ir::header::validate_text;
-use torii_ir::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
-use torii_resource::gateway_api::{self as api, acceptance::check_regex};
+use torii_core::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
 
-use crate::model::ResolvedMatch;
+use crate::gateway_api::{self as api, acceptance::check_regex};
 
 const METHODS: [&str; 9] = [
     "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
@@ -13,7 +11,23 @@ const METHODS: [&str; 9] = [
 /// Matches any service or method name in the path of a gRPC call.
 const ANY_SEGMENT: &str = "[^/]+";
 
-pub(super) fn http(index: usize, spec: &api::HttpRouteMatch) -> Result<ResolvedMatch, String> {
+/// A match of a rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedMatch {
+    /// Index in the rule's `matches`.
+    pub index: usize,
+    /// The conditions. A gRPC method is a condition on the path.
+    pub matcher: HttpMatch,
+    /// For a GRPCRoute, the lengths of the service and of the method. Longer ones win, before the
+    /// number of headers counts. `(0, 0)` for an HTTPRoute.
+    pub grpc_lengths: (usize, usize),
+}
+
+/// Converts the match of an HTTPRoute that has this `index` in its rule.
+///
+/// # Errors
+/// Returns the invalid field and the cause.
+pub fn http(index: usize, spec: &api::HttpRouteMatch) -> Result<ResolvedMatch, String> {
     let path = spec.path.clone().unwrap_or_default();
     let value = path.value.unwrap_or_else(|| "/".to_owned());
     let path = match path.r#type.as_deref().unwrap_or("PathPrefix") {
@@ -45,7 +59,11 @@ pub(super) fn http(index: usize, spec: &api::HttpRouteMatch) -> Result<ResolvedM
     })
 }
 
-pub(super) fn grpc(index: usize, spec: &api::GrpcMatch) -> Result<ResolvedMatch, String> {
+/// Converts the match of a GRPCRoute that has this `index` in its rule.
+///
+/// # Errors
+/// Returns the invalid field and the cause.
+pub fn grpc(index: usize, spec: &api::GrpcMatch) -> Result<ResolvedMatch, String> {
     let call = spec.method.clone().unwrap_or_default();
     let [service, method] =
         [&call.service, &call.method].map(|name| name.as_deref().filter(|name| !name.is_empty()));
@@ -110,7 +128,10 @@ fn regex(pattern: String, field: &str) -> Result<String, String> {
 }
 
 /// Checks a path that is compared with a request's or that replaces it.
-pub(super) fn literal_path(path: String, field: &str) -> Result<String, String> {
+///
+/// # Errors
+/// Returns the invalid field and the cause.
+pub fn literal_path(path: String, field: &str) -> Result<String, String> {
     if !path.starts_with('/') {
         return Err(format!("{field}: must start with a slash"));
     }
@@ -143,7 +164,7 @@ fn named(
         if conditions.iter().any(|(name, _)| is_same(name, &spec.name)) {
             continue;
         }
-        if spec.name.is_empty() || spec.name.len() > 256 || validate_text(&spec.name).is_err() {
+        if spec.name.is_empty() || spec.name.len() > 256 || spec.name.contains(['\0', '\r', '\n']) {
             return Err(format!(
                 "{field}[{index}].name: must be a name of 1 to 256 characters"
             ));
