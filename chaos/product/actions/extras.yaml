@@ -75,6 +75,7 @@ resources:
     refused: true
     documents:
       - {type: ACMEStatus, name: extra.extra, spec: {thumbprint: extra}}
+      - {type: RetainedMatches, name: extra.extra, spec: {}}
       - {type: IssuerMetadata, name: extra.extra, spec: {issuer: "https://id.example.com"}}
 
 # A command runs against the control plane in `at`, or on a `host`. `codes` are its exit codes, by default only 0.

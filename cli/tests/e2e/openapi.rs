@@ -35,11 +35,12 @@ const ACCEPT_GLOBAL: &str = "acceptGlobal";
 const HAND_OVER: &str = "handOver";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
-/// itself, and the deployment has no zone ingress, zone egress or OIDC provider. Only a new host can
+/// itself, and the deployment has no zone ingress, zone egress, OIDC provider or closed requests. Only a new host can
 /// redeem a join token, which `docs/install/one_command.rs` tests.
-const NEVER_SUCCEED: [&str; 12] = [
+const NEVER_SUCCEED: [&str; 13] = [
     "getIssuerMetadata",
     "getOpenApiDocument",
+    "getRetainedMatches",
     "getZoneEgressClusters",
     "getZoneEgressConfigDump",
     "getZoneEgressStats",

@@ -105,9 +105,9 @@ impl ApiObjectId {
     }
 }
 
-/// Returns whether only the control plane writes a kind, to record what it has fetched or ordered.
+/// Returns whether only the control plane writes a kind, to record what it has fetched, ordered or decided.
 pub fn is_written_by_control_plane(kind: &str) -> bool {
-    ["ACMEStatus", "IssuerMetadata"].contains(&kind)
+    ["ACMEStatus", "IssuerMetadata", "RetainedMatches"].contains(&kind)
 }
 
 /// Returns whether an ancestor stands for the MeshGateways of a mesh.

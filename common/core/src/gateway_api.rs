@@ -36,7 +36,7 @@ pub const EDGE_KINDS: [&str; 12] = [
 
 /// The kinds that hold what Torii reads from the core Kubernetes objects and the outside services
 /// that [`KINDS`] and [`EDGE_KINDS`] refer to.
-pub const SUPPORTING_KINDS: [&str; 8] = [
+pub const SUPPORTING_KINDS: [&str; 9] = [
     "ACMEStatus",
     "BackendService",
     "CABundle",
@@ -44,6 +44,7 @@ pub const SUPPORTING_KINDS: [&str; 8] = [
     "IssuerMetadata",
     "KubernetesNamespace",
     "OpaqueSecret",
+    "RetainedMatches",
     "TLSSecret",
 ];
 

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::http_path;
 
@@ -16,24 +16,44 @@ use crate::http_path;
 /// routes do not have more.
 const MAX_COMPARED: usize = 16;
 
+/// The methods that a match can name.
+pub const METHODS: [Method; 9] = [
+    "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
+];
+
+/// One of [`METHODS`]. The alias keeps serde from borrowing it from its input.
+pub type Method = &'static str;
+
+fn known_method<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Method>, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    match METHODS.into_iter().find(|known| *known == name) {
+        None => Err(de::Error::unknown_variant(&name, &METHODS)),
+        known => Ok(known),
+    }
+}
+
 /// The conditions that a request must meet, all of which must hold.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpMatch {
     /// The condition on the normalized path, without the query.
     pub path: PathMatch,
     /// An uppercase method. `None` matches any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub method: Option<&'static str>,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "known_method"
+    )]
+    pub method: Option<Method>,
     /// In document order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<HeaderMatch>,
     /// In document order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub query: Vec<QueryMatch>,
 }
 
 /// A condition on the request path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PathMatch {
     /// Equals this path.
@@ -45,7 +65,7 @@ pub enum PathMatch {
 }
 
 /// A condition on a request header.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeaderMatch {
     /// Compared without regard to case.
     pub name: String,
@@ -54,7 +74,7 @@ pub struct HeaderMatch {
 }
 
 /// A condition on a query parameter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueryMatch {
     /// Compared exactly.
     pub name: String,
@@ -63,7 +83,7 @@ pub struct QueryMatch {
 }
 
 /// A condition on a header or query parameter.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValueMatch {
     /// Has this value.
@@ -302,7 +322,7 @@ impl PrefixIndex {
 }
 
 /// Returns a conservative literal prefix of all paths that match a regular expression.
-fn literal_prefix(expression: &str) -> String {
+pub fn literal_prefix(expression: &str) -> String {
     let mut prefix = String::new();
     if has_alternatives(expression) {
         return prefix;

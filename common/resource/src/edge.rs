@@ -12,6 +12,7 @@ mod global_traffic;
 mod limits;
 mod reference;
 mod responses;
+mod retained;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -46,6 +47,9 @@ pub use responses::{
     CORSPolicy, CompressionPolicy, DirectResponse, Encoding, ErrorPage, ErrorPagePolicy,
     HTTPRouteFilter, MAX_PAGE_BYTES, MAX_RESPONSE_BYTES, Maintenance, PageSource, RegexRewrite,
     ResponseBody, SameSite, SessionPersistencePolicy,
+};
+pub use retained::{
+    GatewayPort, MatchKind, OnUnprotected, Requests, RetainedMatch, RetainedMatches,
 };
 pub use target::{
     EdgeTarget, ExemptRoute, Exemptions, ROUTES_WITH_FILTERS, TargetReference, filter_references,

@@ -35,7 +35,7 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 7] = [
+const USER_LABELS: [&str; 8] = [
     OWNER,
     label::ZONES,
     NAMESPACES_LABEL,
@@ -43,6 +43,7 @@ const USER_LABELS: [&str; 7] = [
     label::TUNNEL_PORT,
     label::INSECURE_SKIP_VERIFY,
     gateway_api::label::ALLOW_EXTERNAL_NAME,
+    gateway_api::label::ALLOW_UNPROTECTED,
 ];
 /// Torii labels that zones and `torii-kube` set, and that control planes trust.
 const SYSTEM_LABELS: [&str; 6] = [

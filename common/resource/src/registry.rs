@@ -86,6 +86,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::RateLimit>(),
     KindEntry::json::<edge::RateLimitPolicy>(),
     KindEntry::json::<gateway_api::ReferenceGrant>(),
+    KindEntry::json::<edge::RetainedMatches>().unconfined(),
     KindEntry::policy::<kinds::Retry>(),
     KindEntry::json::<kinds::RolloutStrategy>(),
     KindEntry::new::<kinds::Secret>(),

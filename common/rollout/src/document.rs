@@ -5,7 +5,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use torii_resource::edge::ACMECertificate;
+use torii_resource::edge::{ACMECertificate, RetainedMatches};
 use torii_resource::labels::Labels;
 use torii_resource::meta::label;
 use torii_resource::{
@@ -31,6 +31,7 @@ impl Staging {
         let is_served = kind.scope == Scope::Mesh || gateway_api::is_kind(kind.name);
         Some(match kind.access {
             Access::Internal => return None,
+            _ if kind.name == RetainedMatches::DESCRIPTOR.name => return None,
             _ if !is_served || kind.sync.is_zone_owned() => Self::Impossible,
             Access::Open if kind.name != ACMECertificate::DESCRIPTOR.name => Self::Staged,
             Access::Open | Access::Admin => Self::Secret,

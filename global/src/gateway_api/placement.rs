@@ -7,6 +7,7 @@
 //! | TLSSecret | The zones of the Gateways that refer to it and are permitted to |
 //! | Edge policy | The zones of its targets, and of the routes that name it in a filter |
 //! | OpaqueSecret, ConfigMapData | The zones of the policies that refer to it |
+//! | RetainedMatches, and its policy | The zones of the gateways that had the matches |
 //! | ACMECertificate, ACMEStatus | The zones of the Gateways that use its Secret, or those of its `mesh` |
 //! | CABundle | Every zone that has a Gateway, and the zones of the policies that refer to it |
 //! | Other kinds, which hold no secrets | Every zone that has a Gateway |
@@ -162,7 +163,13 @@ impl GatewayPlacement {
                 self.zones_of_parents(&parent_refs(resource), &name.namespace)
             }
             kind if EDGE_KINDS.contains(&kind)
-                || ["ACMEStatus", "ConfigMapData", "OpaqueSecret"].contains(&kind) =>
+                || [
+                    "ACMEStatus",
+                    "ConfigMapData",
+                    "OpaqueSecret",
+                    "RetainedMatches",
+                ]
+                .contains(&kind) =>
             {
                 self.edge_zones(&resource.key).collect()
             }

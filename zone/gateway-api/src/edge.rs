@@ -5,6 +5,7 @@
 pub(crate) mod acme;
 mod authentication;
 mod client_traffic;
+pub(crate) mod closed;
 pub(crate) mod compile;
 mod global_traffic;
 pub(crate) mod table;
@@ -20,12 +21,13 @@ use torii_ir::edge::{
 use torii_ir::tls::CaBundle;
 use torii_ir::{PathRewrite, Secret, SecretName, Source};
 use torii_resource::ResourceKey;
-use torii_resource::edge::Exemptions;
+use torii_resource::edge::{Exemptions, Requests};
 use torii_resource::gateway_api::{BackendRef, CorsFilter};
 use torii_resource::tags::Tags;
 
 use crate::model::BackendTarget;
 
+pub use closed::ClosedRequests;
 pub use global_traffic::GlobalTraffic;
 
 /// An edge policy or `ExternalAuth` filter, valid or not.
@@ -75,6 +77,8 @@ pub enum PolicyContent {
     BodyLimit(u64),
     /// A ClientTrafficPolicy.
     ClientTraffic(ResolvedClientTraffic),
+    /// The requests or server names of a listener that have lost the policy.
+    Closed(Vec<Requests>),
     /// A CompressionPolicy.
     Compression(Arc<Compression>),
     /// A CORSPolicy, in the form of Gateway API's filter.
@@ -181,6 +185,8 @@ pub struct AttachedPolicy {
 pub struct MeshEdgePolicies {
     /// By MeshGateway, MeshGatewayRoute or MeshHTTPRoute. Each has the tags that a listener must have.
     pub by_target: OrdMap<ResourceKey, Arc<[(Tags, AttachedPolicy)]>>,
+    /// What the MeshGateways must close.
+    pub closed: Vec<ClosedRequests>,
     /// The `kuma.io/service` of each authorization service.
     pub services: BTreeSet<Arc<str>>,
     /// By the name of the Secret that the certificate is for.

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{ResourceRef, Source};
-use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata};
+use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata, RetainedMatches};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
 
 use crate::dependencies::ResolverInput;
+use crate::edge::closed::policy_key;
 use crate::failover::FailoverTable;
 use crate::model::RouteKind;
 use crate::multimap::MultiMap;
@@ -211,6 +212,8 @@ pub(crate) struct ApiObjects {
     /// The valid ACMECertificates by the TLSSecret that they write.
     pub(crate) certificates_by_secret: MultiMap<NamespacedName, ResourceKey>,
     pub(crate) acme_statuses: ObjectTable<ACMEStatus>,
+    pub(crate) retained: ObjectTable<RetainedMatches>,
+    pub(crate) retained_by_policy: MultiMap<ResourceKey, ResourceKey>,
     pub(crate) failover: FailoverTable,
     /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
     pub(crate) has_placeholders: bool,
@@ -223,6 +226,7 @@ pub(crate) struct ObjectChange {
     pub(crate) gateways: Vec<NamespacedName>,
     /// Services whose endpoints may have changed.
     pub(crate) services: Vec<NamespacedName>,
+    pub(crate) edge_policies: Vec<ResourceKey>,
     /// Why the object cannot be decoded. It is then treated as removed.
     pub(crate) error: Option<String>,
 }
@@ -355,6 +359,7 @@ impl ApiObjects {
             "ACMEStatus" => {
                 change.put::<ACMEStatus, _>(&mut self.acme_statuses, key, resource, identity)
             }
+            "RetainedMatches" => self.put_retained(key, resource, &mut change),
             "ACMECertificate" => self.put_certificate(key, resource, &mut change),
             kind if edge::policy_kind(kind).is_some() => {
                 match resource {
@@ -392,6 +397,25 @@ impl ApiObjects {
                 self.sets_by_gateway.remove(gateway.clone(), key.clone())
             }
             change.inputs.push(ResolverInput::ListenerSets(gateway));
+        }
+    }
+
+    fn put_retained(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+        change: &mut ObjectChange,
+    ) {
+        let new = change.decode::<RetainedMatches, _>(resource, identity);
+        let versions = self.retained.put(key, new);
+        let [old, new] = versions.map(|own| own.map(|own| policy_key(&own.spec, &own.meta)));
+        if let Some(policy) = old {
+            self.retained_by_policy.remove(policy.clone(), key.clone());
+            change.edge_policies.push(policy);
+        }
+        if let Some(policy) = new {
+            self.retained_by_policy.insert(policy.clone(), key.clone());
+            change.edge_policies.push(policy);
         }
     }
 

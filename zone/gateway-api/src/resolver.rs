@@ -154,6 +154,7 @@ impl GatewayResolver {
             self.route_inputs.invalidate(input);
         }
         self.gateway_inputs.dirty.extend(change.gateways);
+        self.edge_inputs.dirty.extend(change.edge_policies);
         self.dirty_services.extend(change.services);
         match key.kind.as_str() {
             "GatewayClass" => self.update_class(key),

@@ -4,6 +4,7 @@
 //! they mean together, and a rule whose restrictions cannot be enforced answers 500.
 
 pub(crate) mod client;
+pub(crate) mod closed;
 mod combine;
 pub(crate) mod cors;
 pub(crate) mod health;
@@ -94,6 +95,7 @@ impl ListenerEdge {
         host: &mut ir::VirtualHost,
     ) {
         host.policies = shared.combination.policies.clone();
+        host.routes = closed::routes(&self.attached, &host.domain);
         if host.domain.starts_with('*') {
             let covered = self
                 .challenges
@@ -308,7 +310,8 @@ pub(crate) fn for_stream<'a>(
             (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
                 return Err("a policy of the listener or route is invalid; see its status");
             }
-            (Ok(PolicyContent::ClientTraffic(_)), _) | (_, GlobalTraffic::KIND) => {}
+            (Ok(PolicyContent::ClientTraffic(_) | PolicyContent::Closed(_)), _)
+            | (_, GlobalTraffic::KIND) => {}
             (
                 Ok(PolicyContent::Authorization {
                     addresses,

@@ -72,6 +72,14 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                 ]
             }
         }
+        "RetainedMatches" => {
+            &const {
+                [
+                    column("KIND", |own| text(&own["spec"]["policyKind"])),
+                    column("POLICY", |own| text(&own["spec"]["policyName"])),
+                ]
+            }
+        }
         "IssuerMetadata" => &const { [column("ISSUER", |own| text(&own["spec"]["issuer"]))] },
         "OpaqueSecret" | "ConfigMapData" => {
             &const {

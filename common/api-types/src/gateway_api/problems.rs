@@ -44,7 +44,7 @@ pub fn object_problems(
                 .any(|condition| is_fault(condition) && condition.r#type == ACCEPTED);
             let faults = conditions.iter().filter(|condition| is_fault(condition));
             for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
-                let (severity, code) = classify(fault);
+                let (severity, code) = classify(fault, &id.kind);
                 // The listeners and policies of a Gateway that has no proxy would all repeat its problem.
                 if code == ProblemCode::NoProxies && !id.is_route() && !field().is_empty() {
                     continue;
@@ -101,11 +101,15 @@ pub fn configuration_problems(key: &ResourceKey, status: &ObjectStatus) -> Vec<R
     problems
 }
 
-fn classify(fault: &ApiCondition) -> (Severity, ProblemCode) {
+fn classify(fault: &ApiCondition, kind: &str) -> (Severity, ProblemCode) {
     match (fault.r#type.as_str(), fault.reason.as_str()) {
         ("OverlappingTLSConfig" | "InsecureFrontendValidationMode" | KEYS_CURRENT, _)
         | (ISSUED, "RenewalFailed") => (Severity::Warning, ProblemCode::InvalidConfiguration),
-        // A policy is often applied before the route that it protects.
+        (ACCEPTED, "RequestsClosed") => (Severity::Error, ProblemCode::RequestsClosed),
+        // What it was meant for may be served under another name.
+        (ACCEPTED, reason::TARGET_NOT_FOUND) if torii_resource::edge::is_restriction(kind) => {
+            (Severity::Error, ProblemCode::TargetNotFound)
+        }
         (ACCEPTED, reason::TARGET_NOT_FOUND) => (Severity::Warning, ProblemCode::TargetNotFound),
         (
             PROGRAMMED | CONFIGURED,

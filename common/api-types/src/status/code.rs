@@ -52,6 +52,8 @@ problem_codes! {
         /// A resource is invalid, or is not served as written.
         #[default]
         InvalidConfiguration,
+        /// Requests have lost a restriction, and are closed so that no weaker route serves them.
+        RequestsClosed,
         /// Envoy rejected configuration that a Gateway API object uses.
         ConfigurationRejected,
         /// A TCP listener has no route. This does not concern the routes of other listeners.

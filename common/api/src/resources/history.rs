@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use http::StatusCode;
+use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
 use torii_auth::{Permissions, TokenFamily};
 use torii_resource::kinds::{Config, GlobalSecret, Mesh};
@@ -159,6 +160,7 @@ fn is_local_user_change(mode: &Mode, change: &ResourceChange) -> bool {
     let resource = change.after.as_ref().or(change.before.as_ref());
     resource.is_some_and(|resource| {
         resource.label(label::REGISTERED).is_none()
+            && !is_written_by_control_plane(resource.key.kind.as_str())
             && ownership::check_owner(mode, resource, Verb::Put).is_ok()
     })
 }

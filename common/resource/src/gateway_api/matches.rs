@@ -1,13 +1,10 @@
 //! Converts the matches of HTTPRoutes and GRPCRoutes. An error starts with the field's path within
 //! the match.
 
-use torii_core::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+use torii_core::http_match::{HeaderMatch, HttpMatch, METHODS, PathMatch, QueryMatch, ValueMatch};
 
 use crate::gateway_api::{self as api, acceptance::check_regex};
 
-const METHODS: [&str; 9] = [
-    "GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH",
-];
 /// Matches any service or method name in the path of a gRPC call.
 const ANY_SEGMENT: &str = "[^/]+";
 

@@ -23,6 +23,9 @@ pub mod label {
     pub const TENANT: &str = "torii.io/tenant";
     /// Makes `torii apply` store a Secret or ConfigMap for edge policies, instead of skipping it.
     pub const POLICY_DATA: &str = "torii.io/policy-data";
+    /// On a restriction: a new value confirms that the requests which it has lost, or loses in the same
+    /// write, may be served without it.
+    pub const ALLOW_UNPROTECTED: &str = "torii.io/allow-unprotected";
     /// On a GatewayClass: `true` lets the routes of its Gateways use Services of the type `ExternalName`,
     /// and lets tenants use hosts as backends.
     pub const ALLOW_EXTERNAL_NAME: &str = "torii.io/allow-external-name";

@@ -27,6 +27,7 @@ impl EdgeGateways {
             "ConfigMapData",
             "IssuerMetadata",
             "OpaqueSecret",
+            "RetainedMatches",
         ];
         if !EDGE_KINDS.contains(&kind) && !is_data.contains(&kind) {
             return None;

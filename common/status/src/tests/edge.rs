@@ -89,7 +89,7 @@ fn conditions_decide_whether_a_wait_ends_and_how() {
         (
             "",
             fault(ACCEPTED, "TargetNotFound"),
-            (NotServed, true, true),
+            (NotServed, false, false),
         ),
     ] {
         let reports = with_ancestor(east(), gateway, vec![condition]);

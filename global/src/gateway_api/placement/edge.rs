@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use torii_resource::edge::RetainedMatches;
 use torii_resource::gateway_api::{EDGE_KINDS, MESH_GROUP, NamespacedName, SourceMeta};
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
-use torii_resource::{Resource, ResourceKey, ZoneSelection, edge};
+use torii_resource::{JsonKind as _, Resource, ResourceKey, ZoneSelection, edge};
 use torii_store::View;
 
 use super::{GatewayPlacement, GatewayZones, mesh_zones, parent_refs};
@@ -16,6 +17,17 @@ use super::{GatewayPlacement, GatewayZones, mesh_zones, parent_refs};
 enum Ancestor {
     Gateway(NamespacedName),
     Mesh(String),
+}
+
+impl Ancestor {
+    fn of(gateway: &ResourceKey) -> Self {
+        match gateway.name.rsplit_once('.') {
+            Some((name, namespace)) if gateway.mesh.is_empty() => {
+                Self::Gateway(NamespacedName::new(namespace, name))
+            }
+            _ => Self::Mesh(gateway.mesh.clone()),
+        }
+    }
 }
 
 /// The ancestors of each object. A change to a route that has no policy leaves it as it is.
@@ -38,19 +50,32 @@ impl EdgePlacement {
         if objects().next().is_none() {
             return placement;
         }
-        let mut of_filters = BTreeMap::<ResourceKey, BTreeSet<Ancestor>>::new();
+        let mut beyond_targets = BTreeMap::<ResourceKey, BTreeSet<Ancestor>>::new();
         for route in edge::ROUTES_WITH_FILTERS
             .iter()
             .flat_map(|kind| view.list(kind))
         {
             for policy in edge::filter_references(route) {
-                let all = of_filters.entry(policy).or_default();
+                let all = beyond_targets.entry(policy).or_default();
                 all.extend(ancestors_of(route, gateways));
             }
         }
+        for stored in view.list(RetainedMatches::DESCRIPTOR.name) {
+            let retained = RetainedMatches::decode(&stored.spec).unwrap_or_default();
+            let own = retained
+                .matches
+                .iter()
+                .map(|own| Ancestor::of(&own.requests.port.gateway));
+            let own = BTreeSet::from_iter(own);
+            beyond_targets
+                .entry(retained.policy())
+                .or_default()
+                .extend(own.iter().cloned());
+            placement.ancestors.insert(stored.key.clone(), own);
+        }
         for object in objects() {
             if edge::policy_kind(object.key.kind.as_str()).is_some() {
-                let named_by = of_filters.remove(&object.key).unwrap_or_default();
+                let named_by = beyond_targets.remove(&object.key).unwrap_or_default();
                 placement.add_policy(object, named_by, view, gateways);
             } else {
                 placement.add_certificate(object, gateways);
@@ -140,6 +165,7 @@ impl GatewayPlacement {
         let named = filters(after);
         let has_policy = self.edge.targets.contains_key(key) || !named.is_empty();
         EDGE_KINDS.contains(&kind)
+            || kind == RetainedMatches::DESCRIPTOR.name
             || named != filters(before)
             || has_policy && before.map(parent_refs) != after.map(parent_refs)
     }

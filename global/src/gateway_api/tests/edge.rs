@@ -94,7 +94,7 @@ async fn policies_and_their_data_reach_only_the_zones_of_their_targets() {
 }
 
 #[tokio::test]
-async fn ancestors_are_summed_and_a_missing_target_is_a_warning() {
+async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
     let global = Fixture::new().await;
     global.create("Gateway", "edge.shop", None, json!({})).await;
     let targets =
@@ -156,7 +156,7 @@ async fn ancestors_are_summed_and_a_missing_target_is_a_warning() {
     let mut problems = global.summed.report().problems;
     problems.retain(|problem| problem.is_about(&id.key()));
     let found = Vec::from_iter(problems.iter().map(|own| (own.is_error(), &own.code)));
-    assert_eq!(found, [(false, &ProblemCode::TargetNotFound)]);
+    assert_eq!(found, [(true, &ProblemCode::TargetNotFound)]);
     global.summed.store.shutdown().await;
 }
 

@@ -14,7 +14,7 @@ use torii_resource::gateway_api::{BackendRef, CorsFilter, NamespacedName, Source
 use torii_resource::json_kind::{GoDuration, IntOrString};
 
 use super::table::CheckedEdgePolicy;
-use super::{GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy};
+use super::{ClosedRequests, GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy};
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 
 /// The request headers that the HTTP service of a policy always gets. Login proxies need them.
@@ -88,6 +88,7 @@ pub(crate) fn policy(
         }),
     };
     CheckedEdgePolicy {
+        closed: ClosedRequests::of_policy(&resolved.source, reader.reader.objects),
         resolved: Arc::new(resolved),
         targets: spec::targets(resource),
         is_tenant: spec::is_tenant(resource),

@@ -8,7 +8,7 @@ use torii_resource::edge::{self, EdgeTarget};
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
 use torii_resource::gateway_api::{self as api, BackendRef, SourceMeta};
 
-use super::{AttachedPolicy, PolicyContent, PolicyLevel, ResolvedPolicy};
+use super::{AttachedPolicy, ClosedRequests, PolicyContent, PolicyLevel, ResolvedPolicy};
 use crate::backend::RouteBackends;
 use crate::model::{BackendTarget, BackendUse};
 use crate::multimap::MultiMap;
@@ -23,6 +23,7 @@ pub(crate) struct CheckedEdgePolicy {
     pub(crate) meta: SourceMeta,
     pub(crate) resolved: Arc<ResolvedPolicy>,
     pub(crate) targets: Vec<EdgeTarget>,
+    pub(crate) closed: Vec<ClosedRequests>,
     pub(crate) is_tenant: bool,
     pub(crate) failure: Option<ApiFailure>,
     /// Faults that leave the policy in effect.
@@ -42,6 +43,12 @@ impl CheckedEdgePolicy {
 
     fn allowed_targets(&self) -> impl Iterator<Item = &EdgeTarget> {
         self.targets.iter().filter(|target| !target.is_forbidden)
+    }
+
+    /// Returns the keys of its targets, and of the gateways on which it closes requests.
+    fn affected_keys(&self) -> impl Iterator<Item = ResourceKey> {
+        let targets = self.allowed_targets().map(|target| self.stored_key(target));
+        targets.chain(self.closed.iter().map(|own| own.gateway.clone()))
     }
 
     /// Returns the conditions for one ancestor. `failure` is a fault of the targets that lead to it.
@@ -127,17 +134,18 @@ impl EdgePolicyTable {
         let (old, mut targets) = (self.by_key.remove(key), BTreeSet::new());
         let mut is_same = false;
         if let Some(old) = old {
-            for target in old.allowed_targets().map(|target| old.stored_key(target)) {
+            for target in old.affected_keys() {
                 self.by_target.remove(target.clone(), key.clone());
                 targets.insert(target);
             }
             if let Some(new) = new.as_mut().filter(|new| new.resolved == old.resolved) {
                 new.resolved = old.resolved;
-                is_same = (&new.targets, new.is_tenant) == (&old.targets, old.is_tenant);
+                is_same = (&new.targets, new.is_tenant) == (&old.targets, old.is_tenant)
+                    && new.closed == old.closed;
             }
         }
         if let Some(new) = new {
-            for target in new.allowed_targets().map(|target| new.stored_key(target)) {
+            for target in new.affected_keys() {
                 self.by_target.insert(target.clone(), key.clone());
                 targets.insert(target);
             }
@@ -165,6 +173,19 @@ impl EdgePolicyTable {
                 .filter(move |target| policy.stored_key(target) == *object);
             own.map(move |target| (policy, target))
         })
+    }
+
+    /// Returns what a Gateway must close.
+    pub(crate) fn closed_on<'a>(
+        &'a self,
+        gateway: &'a ResourceKey,
+    ) -> impl Iterator<Item = &'a ClosedRequests> {
+        let policies = self
+            .by_target
+            .get(gateway)
+            .filter_map(|key| self.by_key.get(key));
+        let closed = policies.flat_map(|policy| &policy.closed);
+        closed.filter(move |own| own.gateway == *gateway)
     }
 
     /// Returns the keys of the policies that name an object.

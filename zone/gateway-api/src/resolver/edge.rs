@@ -13,7 +13,7 @@ use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::dependencies::ResolverInput;
 use crate::edge::acme::GatewayChallenges;
 use crate::edge::table::CheckedEdgePolicy;
-use crate::edge::{AttachedPolicy, PolicyLevel, compile};
+use crate::edge::{AttachedPolicy, ClosedRequests, PolicyLevel, compile};
 use crate::failover::FailoverScope;
 use crate::model::{BackendTarget, BackendUse};
 use crate::reference::{ApiFailure, ObjectReader};
@@ -126,6 +126,10 @@ impl GatewayResolver {
                             &mut backends,
                         ));
                     }
+                    for closed in self.edge.closed_on(&own.meta.key) {
+                        attached
+                            .extend(closed.attach(listener.rules.port, &listener.rules.hostname));
+                    }
                     if !attached.is_empty() {
                         policies.by_listener.insert(
                             (owner.meta.key.clone(), listener.rules.name.clone()),
@@ -219,6 +223,15 @@ impl GatewayResolver {
                 // Only the global control plane knows whether another zone has the target of its policy.
                 let cause = "was not found in this zone, or belongs to no gateway: create it, or write the policy where it was written";
                 report(String::new(), Some(not_found(cause)));
+            }
+        }
+        for closed in &policy.closed {
+            if let Some(gateway) = self.objects.gateways.get(&closed.gateway) {
+                gateways.insert(gateway.meta.name.clone(), Some(closed.failure()));
+            } else if !closed.gateway.mesh.is_empty() {
+                let ancestor = mesh_gateway_ancestor(policy, closed);
+                others.retain(|other| other.parent_ref != ancestor.parent_ref);
+                others.push(ancestor);
             }
         }
         let ancestors = gateways
@@ -322,6 +335,19 @@ fn service_failure<'a>(
         "Invalid",
         format!("{cause}; the routes of the policy answer 500"),
     ))
+}
+
+fn mesh_gateway_ancestor(policy: &CheckedEdgePolicy, closed: &ClosedRequests) -> ParentStatus {
+    ParentStatus {
+        parent_ref: ParentRef {
+            group: Some(api::MESH_GROUP.to_owned()),
+            kind: Some("MeshGateway".to_owned()),
+            name: closed.gateway.name.clone(),
+            ..ParentRef::default()
+        },
+        gateway: mesh_gateways(&closed.gateway.mesh),
+        conditions: policy.conditions(Some(&closed.failure())),
+    }
 }
 
 fn target_ancestor(policy: &CheckedEdgePolicy, target: &EdgeTarget) -> ParentRef {

@@ -33,7 +33,9 @@ pub(super) struct KumaAttachments {
 impl KumaAttachments {
     pub(super) fn put(&mut self, key: &ResourceKey, policy: Option<&CheckedEdgePolicy>) {
         self.is_dirty |= self.policies.remove(key);
-        if policy.is_some_and(|policy| kuma_targets(policy).next().is_some()) {
+        if policy.is_some_and(|policy| {
+            kuma_targets(policy).next().is_some() || !policy.closed.is_empty()
+        }) {
             self.is_dirty |= self.policies.insert(key.clone());
         }
     }
@@ -125,6 +127,12 @@ impl GatewayResolver {
                 .cloned()
                 .chain([(tags.clone(), attached)])
                 .collect();
+        }
+        for closed in policies.iter().flat_map(|policy| &policy.closed) {
+            if !closed.gateway.mesh.is_empty() {
+                let own = by_mesh.entry(closed.gateway.mesh.as_str().into());
+                own.or_default().closed.push(closed.clone());
+            }
         }
         for certificate in self.objects.certificates.values() {
             if let Ok(spec) = &certificate.spec

@@ -98,6 +98,9 @@
 - kinds: [IssuerMetadata]
   fields: [spec]
   read_by: {zone/gateway-api/src/edge/authentication.rs: 'self.reader.depend_on("IssuerMetadata", &name)'}
+- kinds: [RetainedMatches]
+  fields: [spec]
+  read_by: {zone/gateway-api/src/objects.rs: 'change.decode::<RetainedMatches, _>'}
 - kinds: [ACMECertificate, ACMEStatus]
   fields: [spec]
   read_by: {zone/gateway-api/src/edge/acme.rs: state.request_id == certificate.spec}

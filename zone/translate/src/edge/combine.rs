@@ -194,7 +194,7 @@ impl Combination {
     ) -> Result<(), (Cause, String)> {
         let source = &own.policy.source;
         match content {
-            PolicyContent::Authentication(None) => {}
+            PolicyContent::Authentication(None) | PolicyContent::Closed(_) => {}
             PolicyContent::Authentication(Some(authentication)) => {
                 policies.authentication = Some(authentication.check.clone());
                 if authentication.login.is_some()

@@ -7,8 +7,8 @@ use torii_index::{GatewayGroupView, ListenerView};
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, Diagnostics};
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
-use torii_resource::ResourceKey;
 use torii_resource::tags::Tags;
+use torii_resource::{ResourceKey, hostname};
 
 use super::{ListenerEdge, report_not_applied};
 use crate::kuma::certificate;
@@ -47,7 +47,18 @@ pub(crate) fn of_listener(view: &GatewayGroupView, listener: &ListenerView) -> V
     let selected = of_gateway(view)
         .iter()
         .filter(|(tags, _)| selects(tags, view, listener));
-    selected.map(|(_, attached)| attached.clone()).collect()
+    let mut attached = Vec::from_iter(selected.map(|(_, attached)| attached.clone()));
+    for closed in &view.edge_policies.closed {
+        if view
+            .gateway
+            .as_ref()
+            .is_some_and(|own| own.key == closed.gateway)
+            && let Some(hostname) = hostname::normalize(&listener.spec.hostname)
+        {
+            attached.extend(closed.attach(listener.spec.port, &hostname));
+        }
+    }
+    attached
 }
 
 /// Warns about the policies whose tags select no listener.

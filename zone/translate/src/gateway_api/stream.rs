@@ -89,6 +89,12 @@ pub(super) fn tls<'a>(
         let scope = format!(" for {served}");
         report_shadowed(input, listener, &scope, winner, routes, report);
     }
+    for (_, closed) in edge::closed::requests(&listener.policies) {
+        if best_match(&closed.hostname, port_hostnames) == Some(&*listener.hostname) {
+            let reason = "the server name has lost its AuthorizationPolicy; see its status";
+            traffic.insert(&closed.hostname, Traffic::Closed(reason));
+        }
+    }
     let unmatched = Traffic::Closed("no TLSRoute of the listener matches the server name");
     traffic.entry(&listener.hostname).or_insert(unmatched);
     traffic.into_iter().collect()
