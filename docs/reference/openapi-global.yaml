@@ -18318,7 +18318,7 @@ paths:
         required: false
         schema:
           type: boolean
-      - name: skipReferences
+      - name: skipZones
         in: query
         description: >-
           Omits the warnings of a dry run about references that match nothing, which
@@ -19301,7 +19301,7 @@ paths:
         required: false
         schema:
           type: boolean
-      - name: skipReferences
+      - name: skipZones
         in: query
         description: >-
           Omits the warnings of a dry run about references that match nothing, which

@@ -17715,7 +17715,7 @@ paths:
         required: false
         schema:
           type: boolean
-      - name: skipReferences
+      - name: skipZones
         in: query
         description: >-
           Omits the warnings of a dry run about references that match nothing, which
@@ -18674,7 +18674,7 @@ paths:
         required: false
         schema:
           type: boolean
-      - name: skipReferences
+      - name: skipZones
         in: query
         description: >-
           Omits the warnings of a dry run about references that match nothing, which

@@ -17,6 +17,7 @@ use torii_store::{Store, View};
 
 use crate::status::gossip::SharedStatus;
 use summary::Summary;
+pub(crate) use summary::report::added_problems;
 pub(crate) use summary::{ZoneLink, ZoneObjects};
 
 /// How long after the start of a node watchers wait for all zones to report. Without a zone's

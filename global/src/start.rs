@@ -308,7 +308,7 @@ pub async fn run(
     );
     tasks.spawn_loop("reconciler rollouts", rollouts);
     let evaluator = StatusEvaluator::new(Arc::<GlobalRouteState>::clone(&route_state));
-    let planner = torii_api::Planner::new(queries.clone());
+    let api = api.with_planner(torii_api::Planner::new(queries.clone()));
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
         let routes = routes::global_routes()
@@ -318,7 +318,6 @@ pub async fn run(
         let routes = routes
             .with_extension(members.clone())
             .with_extension(queries.clone())
-            .with_extension(planner.clone())
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
     };

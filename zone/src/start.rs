@@ -250,11 +250,11 @@ pub async fn run(
         routes
             .with_extension(Arc::clone(&route_state))
             .with_extension(evaluator.clone())
-            .with_extension(planner.clone())
             .with_extension(insight_source)
     };
     let api = components
         .api(&shutdown)
+        .with_planner(planner)
         .with_oidc_providers(oidc_providers.clone());
     let reports = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
     let rollouts = RolloutReconciler::new(api.clone(), reports);

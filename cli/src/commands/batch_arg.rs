@@ -90,7 +90,7 @@ impl BatchArgs {
     pub(super) fn options(&self, dry_run: bool) -> ApplyOptions {
         ApplyOptions {
             dry_run,
-            skip_references: false,
+            skip_zones: false,
             owner: self.owner.clone(),
             prune: self.prune,
             take_over: self.take_over,

@@ -58,7 +58,7 @@ pub(crate) struct Delete {
     #[arg(short = 'A', long, requires = "selector", conflicts_with = "name")]
     all_meshes: bool,
 
-    /// List the resources and warn about references to them, without deleting them
+    /// List the resources and warn about the problems that would result, without deleting them
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
 

@@ -381,7 +381,7 @@ async fn dry_run(client: &RestClient, plan: &mut ImportPlan<'_>) -> Result<Batch
         let options = ApplyOptions {
             dry_run: true,
             // The proxies move after their configuration.
-            skip_references: true,
+            skip_zones: true,
             ..ApplyOptions::default()
         };
         let error = match client

@@ -105,9 +105,9 @@ pub struct DryRunParameter {
     /// Returns the outcome, with each resource before and after, and writes nothing.
     #[param(rename = "dryRun")]
     pub dry_run: Option<bool>,
-    /// Omits the warnings of a dry run about references that match nothing, which makes it faster.
-    #[param(rename = "skipReferences")]
-    pub skip_references: Option<bool>,
+    /// Makes a dry run faster by not asking the zones which problems the change adds.
+    #[param(rename = "skipZones")]
+    pub skip_zones: Option<bool>,
 }
 
 /// Gives the resources of a batch an owner.

@@ -138,6 +138,8 @@ pub struct Api {
     pub mode: Arc<Mode>,
     /// Keys for signing and verifying tokens.
     pub keys: TokenKeys,
+    /// `None` if there are no zones to ask.
+    pub(crate) planner: Option<crate::Planner>,
     /// The roles and bindings in `store`.
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
@@ -171,6 +173,7 @@ impl Api {
     /// Creates the state of an HTTPS API with no admission hooks and a 30 s request timeout.
     pub fn new(store: Store, mode: Mode, keys: TokenKeys, server_info: ServerInfo) -> Self {
         Self {
+            planner: None,
             access: Arc::new(AccessPolicyCache::new(&store)),
             store,
             mode: Arc::new(mode),
@@ -187,6 +190,13 @@ impl Api {
             audit_log: AuditLog::default(),
             watch_cache: Arc::default(),
         }
+    }
+
+    /// Sets who finds the effects of plans and dry runs.
+    #[must_use]
+    pub fn with_planner(mut self, planner: crate::Planner) -> Self {
+        self.planner = Some(planner);
+        self
     }
 
     /// Returns what a caller may do according to this node's latest state.

@@ -30,8 +30,8 @@ const PAGE_SIZE: usize = 1_000;
 pub struct ApplyOptions {
     /// Returns each resource before and after, and writes nothing.
     pub dry_run: bool,
-    /// Omits the warnings of a dry run about references that match nothing.
-    pub skip_references: bool,
+    /// Keeps a dry run from asking the zones which problems the change adds.
+    pub skip_zones: bool,
     /// Owner of the resources.
     pub owner: Option<OwnerName>,
     /// Deletes the owner's other resources.
@@ -45,7 +45,7 @@ impl ApplyOptions {
     pub(super) fn path(&self, path: &str, more: &[(&str, bool)]) -> String {
         let flags = [
             ("dryRun", self.dry_run),
-            ("skipReferences", self.skip_references),
+            ("skipZones", self.skip_zones),
             ("prune", self.prune),
             ("takeOver", self.take_over),
         ];

@@ -7,7 +7,6 @@
 
 mod hostnames;
 mod policies;
-pub mod references;
 mod related;
 #[cfg(test)]
 mod tests;

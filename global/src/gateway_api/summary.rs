@@ -2,7 +2,7 @@
 //! no I/O, clock or randomness.
 
 mod edge;
-mod report;
+pub(super) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

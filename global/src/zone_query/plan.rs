@@ -17,6 +17,7 @@ use torii_status_proto::status::v1::query::Subject;
 
 use super::select_zone::new_query;
 use super::{MAX_CONCURRENT_ZONES, QUERY_TIMEOUT, ZoneQueryRouter};
+use crate::gateway_api::added_problems;
 use crate::zones::{ZonePreview, preview};
 
 /// Maximum size of a query in bytes. A zone closes its query stream on a message above 4 MiB.
@@ -28,7 +29,14 @@ impl PlanSource for ZoneQueryRouter {
         change: ProposedChange,
         parameters: PlanParameters,
     ) -> BoxFuture<'_, Result<PlanEffects, Problem>> {
-        Box::pin(async move { Ok(self.plan_in_all_zones(change, parameters).await) })
+        Box::pin(async move {
+            let ProposedChange { before, after, .. } = change.clone();
+            let find = move || after.map(|(after, batch)| added_problems(&before, &after, &batch));
+            let own = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, find);
+            let (own, mut effects) = tokio::join!(own, self.plan_in_all_zones(change, parameters));
+            effects.problems.extend(own?.into_iter().flatten());
+            Ok(effects)
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Follows references between objects, with their ReferenceGrants, and records each lookup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_ir::ResourceRef;

@@ -127,7 +127,7 @@ impl ControlPlaneClient {
     pub(crate) async fn dry_run(&self, object: String) -> Result<(), ControlPlaneError> {
         let options = ApplyOptions {
             dry_run: true,
-            skip_references: true,
+            skip_zones: true,
             ..ApplyOptions::default()
         };
         self.rest

@@ -211,6 +211,16 @@ async fn single_request_is_listed(fixture: &Fixture) {
         "New problems\n  error: MeshGatewayRoute default/rare: ",
     ];
     fixture.run(PLAN, &mistyped).await.expect(3, &parts);
+    let problems = fixture.effects("", &mistyped).await.problems;
+    for line in ["apply -f change.yaml --dry-run", "diff -f change.yaml"] {
+        let output = fixture.run(line, &mistyped).await;
+        for problem in &problems {
+            assert!(
+                output.stderr.contains(&problem.reason),
+                "{problem:?}: {output:?}"
+            );
+        }
+    }
     // A zone plans its own resources.
     let app = json!({"type": "Dataplane", "mesh": "default", "name": "app-north", "networking":
         {"address": "192.0.2.1", "inbound": [{"port": 80, "tags": {"kuma.io/service": "renamed"}}]}});

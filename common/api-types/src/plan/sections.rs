@@ -31,11 +31,23 @@ impl PlanEffects {
         }
     }
 
+    /// Returns the new problems and the zones that gave no answer, as the warnings of a dry run.
+    pub fn warnings(&self) -> Vec<String> {
+        let problems = describe_problems(&self.problems).map(|(_, text)| text);
+        let unknown = self
+            .unknown
+            .iter()
+            .map(|own| format!("zone {} was not checked: {}", own.zone, own.reason));
+        problems.chain(unknown).collect()
+    }
+
     /// Describes the new problems, the replay, and what the plan does not cover.
     pub fn other_sections(&self) -> Vec<PlanSection> {
         let mut sections = Vec::new();
         if !self.problems.is_empty() {
-            sections.push(section("New problems", describe_problems(&self.problems)));
+            let lines = describe_problems(&self.problems)
+                .map(|(severity, text)| format!("{severity}: {text}"));
+            sections.push(section("New problems", lines));
         }
         match &self.replay {
             _ if self.gateways.is_empty() => {}
@@ -76,17 +88,20 @@ fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
     lines
 }
 
-/// Lists each problem once, with its zones. Errors come first.
-fn describe_problems(problems: &[ReportedProblem]) -> impl Iterator<Item = String> {
+/// Lists each problem once, with its severity and its zones. Errors come first.
+fn describe_problems(problems: &[ReportedProblem]) -> impl Iterator<Item = (&str, String)> {
     let mut zones = BTreeMap::<_, Vec<&str>>::new();
     for problem in problems {
         let (severity, text) = (problem.severity.as_str(), problem.clone().in_zone(""));
-        let entry = zones.entry(format!("{severity}: {text}")).or_default();
+        let entry = zones.entry((severity, text.to_string())).or_default();
         entry.push(&problem.zone);
         entry.dedup();
     }
     let lines = zones.into_iter();
-    lines.map(|(text, zones)| format!("{text} ({})", zones.join(", ")))
+    lines.map(|((severity, text), zones)| match zones[..] {
+        [""] => (severity, text),
+        _ => (severity, format!("{text} ({})", zones.join(", "))),
+    })
 }
 
 fn percent(part: u64, total: u64) -> String {

@@ -75,31 +75,33 @@ pub(crate) async fn execute(
     mut batch: ParsedBatch,
 ) -> Result<Response, Problem> {
     let is_dry_run = parse_flag(request, "dryRun")?;
-    let skips_references = parse_flag(request, "skipReferences")?;
+    let skips_zones = parse_flag(request, "skipZones")?;
     let before = request.api.store.view();
     batch.add_intent_warnings(request).await?;
     let keys = batch.intents.iter().map(WriteIntent::key);
     batch.warnings.extend(supersede_warnings(&before, keys));
     let result = if is_dry_run || !batch.violations.is_empty() {
         let owner = batch.owner.as_ref();
-        let results = write::dry_run(&request.api, &request.principal, &batch.intents, owner).await;
-        if let Ok(results) = &results {
-            let outcomes = results.iter().map(|result| (&result.key, result.outcome));
-            batch.add_outcomes(request, &before, outcomes);
-            batch.add_gateway_warnings(request, &before, true).await;
-            if !skips_references && batch.violations.is_empty() {
-                let changes = results
-                    .iter()
-                    .map(|result| (result.key.clone(), result.after.clone()))
-                    .collect();
-                let warnings = gateway_warnings::for_references(request, changes).await;
-                batch.warnings.extend(warnings);
+        match write::admit(&request.api, &request.principal, &batch.intents, owner).await {
+            Ok(admitted) => {
+                let results = admitted.results();
+                let outcomes = results.iter().map(|result| (&result.key, result.outcome));
+                batch.add_outcomes(request, &before, outcomes);
+                batch.add_gateway_warnings(request, &before, true).await;
+                if !skips_zones && batch.violations.is_empty() {
+                    batch
+                        .warnings
+                        .extend(change_plan::warnings(request, admitted).await);
+                }
+                let documents = dry_run_documents(request, &batch, results);
+                Ok(respond(
+                    &batch,
+                    request.api.store.view().revision(),
+                    documents,
+                ))
             }
+            Err(error) => Err(error),
         }
-        results.map(|results| {
-            let documents = dry_run_documents(request, &batch, results);
-            respond(&batch, request.api.store.view().revision(), documents)
-        })
     } else {
         let idempotency_key = idempotency_key(request)?;
         let written = write::commit_all(

@@ -1,5 +1,7 @@
 //! `POST /torii/delete-preview`: the dry run of deleting resources.
 
+use std::collections::BTreeSet;
+
 use axum::response::Response;
 use http::StatusCode;
 use torii_api_types::resources::WriteResponse;
@@ -7,11 +9,13 @@ use torii_resource::ResourceKey;
 
 use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::{decode, gateway_warnings};
+use crate::resources::batch::change_plan;
+use crate::resources::plan::WriteIntent;
+use crate::resources::{decode, write};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::{json, problem::Problem};
 
-/// Warns about the references that deleting these resources together would break.
+/// Warns about the problems that deleting these resources together would cause.
 ///
 /// Nothing is written. The caller must be allowed to read the resources, which need not exist.
 #[utoipa::path(
@@ -33,8 +37,14 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
     for key in &keys {
         authz::check_get(&permissions, key, view.get(key).map(|stored| &**stored))?;
     }
-    let stored = keys.into_iter().filter(|key| view.get(key).is_some());
-    let changes = stored.map(|key| (key, None)).collect();
-    let warnings = gateway_warnings::for_references(&request, changes).await;
+    let stored = BTreeSet::from_iter(keys.into_iter().filter(|key| view.get(key).is_some()));
+    let intents = Vec::from_iter(stored.into_iter().map(WriteIntent::delete));
+    let warnings = match write::admit(&request.api, &request.principal, &intents, None).await {
+        Ok(admitted) => change_plan::warnings(&request, admitted).await,
+        Err(error) => vec![format!(
+            "the delete would be refused: {}",
+            write::describe(error).detail
+        )],
+    };
     Ok(json::response(StatusCode::OK, &WriteResponse { warnings }))
 }

@@ -257,7 +257,7 @@ fn failover_zones(key: &ResourceKey, spec: &[u8]) -> BTreeSet<String> {
 }
 
 /// Warns about policies that are left without a target, and about connections that are drained. `view` is
-/// the state before the write. A dry run has its own check of the references to objects of Gateway API.
+/// the state before the write. A dry run gets the missing targets from its plan.
 pub(crate) fn warnings(
     request: &AuthenticatedRequest,
     view: &View,
@@ -268,7 +268,7 @@ pub(crate) fn warnings(
     let is_tenant = !is_dry_run && author(&permissions, &request.api.mode) == Author::Tenant;
     let after = ProjectedState::new(view, intents.iter().map(WriteIntent::key_and_spec));
     let is_missing = |target: &EdgeTarget| {
-        (target.is_kuma() || !is_dry_run)
+        !is_dry_run
             && after.get(&target.key).is_none()
             && permissions.can_see_absence(&Target::key(&target.key))
     };

@@ -3,16 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_auth::{AccessVerb, Target};
-use torii_resource::gateway_api::label::GENERATION;
-use torii_resource::gateway_warnings::references::ReferenceCheck;
 use torii_resource::gateway_warnings::{self, KINDS};
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 use torii_runtime::blocking_pool;
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::batch::truncate_list;
 use crate::resources::plan::{WriteIntent, WriteOp};
 
 /// Returns the warnings that involve the resources that `intents` write. Call it before or after
@@ -59,54 +55,6 @@ pub(crate) async fn for_intents(
     blocking_pool::run(size, check).await.unwrap_or_else(|_| {
         vec!["the effect on gateways was not checked because this node is overloaded: see `torii status`".to_owned()]
     })
-}
-
-/// Returns the warnings about references that would match nothing after `changes`, in which `None` is
-/// a delete. This reads all resources that the caller may read, so only dry runs call it.
-pub(crate) async fn for_references(
-    request: &AuthenticatedRequest,
-    changes: BTreeMap<ResourceKey, Option<Resource>>,
-) -> Vec<String> {
-    let (view, permissions) = (request.api.store.view(), request.permissions());
-    let mode = request.api.mode.clone();
-    let size = view
-        .iter()
-        .map(|stored| &**stored)
-        .chain(changes.values().flatten())
-        .map(|resource| resource.spec.len())
-        .sum();
-    let check = move || {
-        let readable = view.iter().filter(|stored| permissions.can_read(stored));
-        let stored: Vec<Arc<Resource>> = readable.cloned().collect();
-        let check = ReferenceCheck {
-            mode: &mode,
-            is_kubernetes: view
-                .list("GatewayClass")
-                .any(|class| class.label(GENERATION).is_some()),
-            stored: &stored,
-            changes: &changes,
-        };
-        let report = check.run(|key| {
-            let target = match (key.mesh.as_str(), key.name.as_str()) {
-                ("", "") => return permissions.can_read_all(key.kind.as_str()),
-                (mesh, "") => Target::all(key.kind.as_str()).in_mesh(mesh),
-                _ => Target::key(key),
-            };
-            permissions.allows(AccessVerb::Read, &target)
-        });
-        let mut warnings: Vec<String> = report.warnings.iter().map(ToString::to_string).collect();
-        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
-        if !report.unreadable_kinds.is_empty() {
-            let kinds = Vec::from_iter(report.unreadable_kinds).join(", ");
-            warnings.push(format!(
-                "some references were not checked, because that requires access READ for {kinds}"
-            ));
-        }
-        warnings
-    };
-    blocking_pool::run(size, check)
-        .await
-        .unwrap_or_else(|error| vec![format!("references were not checked: {error}")])
 }
 
 /// Returns the resource as it will be stored, or `None` for a delete.

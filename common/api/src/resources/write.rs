@@ -142,6 +142,20 @@ pub(crate) fn first_problem(error: BatchError) -> Problem {
     }
 }
 
+/// Returns the first error of a batch, with its resource and field in the text.
+pub(crate) fn describe(error: BatchError) -> Problem {
+    let key = match &error {
+        BatchError::Intents(errors) => errors.first().map(|own| own.key.clone()),
+        BatchError::Batch(_) => None,
+    };
+    let problem = first_problem(error);
+    let Some(key) = key else { return problem };
+    Problem::conflict(match problem.parameters.first() {
+        Some(first) => format!("{key}: {}: {}", first.field, first.reason),
+        None => format!("{key}: {}: {}", problem.title, problem.detail),
+    })
+}
+
 /// Why a batch failed.
 #[derive(Clone, Debug)]
 pub(crate) enum BatchError {
@@ -333,16 +347,6 @@ pub(crate) struct DryRunResult {
     pub(crate) before: Option<Arc<Resource>>,
     /// The resulting resource, without the stamps that a commit assigns.
     pub(crate) after: Option<Resource>,
-}
-
-/// Returns what [`commit_all`] would do now, without writing.
-pub(crate) async fn dry_run(
-    api: &Api,
-    principal: &Principal,
-    intents: &[WriteIntent],
-    owner: Option<&BatchOwner>,
-) -> Result<Vec<DryRunResult>, BatchError> {
-    Ok(admit(api, principal, intents, owner).await?.results())
 }
 
 /// A batch that has passed admission, and that is not committed.

@@ -20,7 +20,7 @@ use crate::authn::authz;
 use crate::resources::batch::put_intent;
 use crate::resources::owner_label::{BatchOwner, owner_of};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
-use crate::resources::write::{self, BatchError, DryRunResult};
+use crate::resources::write::{self, BatchError, DryRunResult, describe};
 use crate::server::problem::{Problem, title};
 
 /// Maximum size of a rollout's documents in all their versions, and their maximum number.
@@ -442,18 +442,4 @@ fn set_author(rollout: &mut Rollout, principal: &Principal) {
     }
     let token_id = principal.token_id().unwrap_or_default();
     token_id.clone_into(&mut rollout.author.token_id);
-}
-
-/// Returns the first error of a batch, with its resource and field in the text.
-fn describe(error: BatchError) -> Problem {
-    let key = match &error {
-        BatchError::Intents(errors) => errors.first().map(|own| own.key.clone()),
-        BatchError::Batch(_) => None,
-    };
-    let problem = write::first_problem(error);
-    let Some(key) = key else { return problem };
-    Problem::conflict(match problem.parameters.first() {
-        Some(first) => format!("{key}: {}: {}", first.field, first.reason),
-        None => format!("{key}: {}: {}", problem.title, problem.detail),
-    })
 }

@@ -1,16 +1,54 @@
 //! The Gateways and problems that `torii status` shows for the objects of the global control plane.
 
+use std::sync::Arc;
+
 use torii_api_types::gateway_api::{ApiObjectId, GatewayInZone, object_problems, waiting_problem};
 use torii_api_types::status::{ProblemCode, ReportedProblem, Severity};
-use torii_resource::ZoneSelection;
 use torii_resource::gateway_api::status::{ObjectStatus, PROGRAMMED};
 use torii_resource::meta::label;
+use torii_resource::{Resource, ZoneSelection};
+use torii_store::{Batch, View};
 
 use super::{NO_MESH, NO_PARENT, Object, Summary, ZoneLink};
-use crate::gateway_api::placement::GatewayZones;
+use crate::gateway_api::placement::{GatewayPlacement, GatewayZones};
 use crate::gateway_api::sum::{self, Freshness, ZoneAnswer};
 
+/// Returns the problems that a change adds and that no zone can find: missing parents and targets.
+pub(crate) fn added_problems(before: &View, after: &View, batch: &Batch) -> Vec<ReportedProblem> {
+    let [mut old, mut new] = [before, after].map(|view| Summary {
+        placement: GatewayPlacement::new(view),
+        ..Summary::default()
+    });
+    let changed = (old.placement == new.placement)
+        .then(|| batch.changes.iter().map(|own| &own.key).collect());
+    let mut added = Vec::new();
+    for key in new.changed_objects(after, changed) {
+        let mut own = new.own_problems(after.get(&key));
+        if !own.is_empty() {
+            let known = old.own_problems(before.get(&key));
+            own.retain(|problem| !known.contains(problem));
+        }
+        added.extend(own);
+    }
+    added
+}
+
 impl Summary {
+    fn own_problems(&mut self, resource: Option<&Arc<Resource>>) -> Vec<ReportedProblem> {
+        let Some(id) = resource.map(|own| self.insert(own)) else {
+            return Vec::new();
+        };
+        self.reference_problems(&id, &self.objects[&id])
+    }
+
+    fn reference_problems(&self, id: &ApiObjectId, object: &Object) -> Vec<ReportedProblem> {
+        let mut problems = self.parent_problems(id, object);
+        if id.is_edge() {
+            problems.extend(self.edge_problems(id, object));
+        }
+        problems
+    }
+
     /// Returns the Gateways in each of their zones, and the problems of all objects.
     pub(in crate::gateway_api) fn report(&self) -> (Vec<GatewayInZone>, Vec<ReportedProblem>) {
         let gateways = self.reports.values().flat_map(|(gateways, _)| gateways);
@@ -25,10 +63,7 @@ impl Summary {
         };
         let zones = self.zones_of(id, object);
         let answers = self.answers(id, object, &zones);
-        let mut problems = self.parent_problems(id, object);
-        if id.is_edge() {
-            problems.extend(self.edge_problems(id, object));
-        }
+        let mut problems = self.reference_problems(id, object);
         for answer in &answers {
             problems.extend(zone_problems(id, object, answer));
         }

@@ -1,10 +1,9 @@
 //! `POST /torii/plan`: admits a batch as a dry run does, and asks the zones what it would do
-//! (decision 048).
+//! (decision 048). A dry run reports the same problems as warnings.
 
 use std::fmt;
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use http::StatusCode;
@@ -20,8 +19,7 @@ use torii_store::{Batch, Outcome, View};
 use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
 use crate::authn::authz::reports::ReportFilter;
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::write::{self, BatchError, DryRunResult};
-use crate::resources::{edge_policies, kuma_zones};
+use crate::resources::write::{self, AdmittedBatch, BatchError, DryRunResult};
 use crate::server::http_errors::RequestRejection;
 use crate::server::json;
 use crate::server::problem::Problem;
@@ -51,7 +49,7 @@ pub trait PlanSource: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<PlanEffects, Problem>>;
 }
 
-/// The request extension that the handler of plans requires.
+/// Answers plans and dry runs. See [`Api::with_planner`](crate::Api::with_planner).
 #[derive(Clone)]
 pub struct Planner {
     source: Arc<dyn PlanSource>,
@@ -87,13 +85,9 @@ impl fmt::Debug for Planner {
         (status = 404), (status = 405), (status = 409), (status = 415),
     ),
 )]
-pub(crate) async fn plan(
-    Extension(planner): Extension<Planner>,
-    request: AuthenticatedRequest,
-) -> Result<Response, RequestRejection> {
+pub(crate) async fn plan(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
     let parameters = authorized_parameters(&request)?;
     let mut batch = parse(&request).await?;
-    let _permit = planner.permits.acquire().await;
     batch.add_intent_warnings(&request).await?;
     let owner = batch.owner.as_ref();
     let admitted = write::admit(&request.api, &request.principal, &batch.intents, owner).await;
@@ -103,35 +97,67 @@ pub(crate) async fn plan(
         Err(BatchError::Intents(errors)) => return Err(batch.into_problem(errors).into()),
         Err(BatchError::Batch(problem)) => return Err(problem.into()),
     };
-    let permissions = request.permissions();
-    // A writer could learn as much by writing. A reader could refer to what is hidden from them.
-    if !admitted.can_write && (parameters.xds || !permissions.can_read_everything()) {
-        let hint = "requires permission to write it or, without the Envoy configuration, a rule that allows access READ without limits";
-        return Err(Problem::from(permissions.denied("plan this change", hint)).into());
-    }
-
-    let (results, before) = (admitted.results(), admitted.view);
-    if !admitted.can_write
-        && let Some(patch) = results.iter().find(|result| is_new_patch(result))
-    {
-        let hint = "requires permission to write the whole change, because a patch can read the secrets in a proxy's configuration";
-        let action = format!("plan a change of {}", patch.key);
-        return Err(Problem::from(permissions.denied(&action, hint)).into());
-    }
+    let (results, before) = (admitted.results(), admitted.view.clone());
+    let effects = effects(&request, admitted, parameters).await?;
     let outcomes = results.iter().map(|result| (&result.key, result.outcome));
     batch.add_outcomes(&request, &before, outcomes);
-    // The other warnings of a dry run read the whole store. The zones report their causes.
-    let mut warnings = kuma_zones::warnings(&request, &batch.intents).await;
-    let of_policies = edge_policies::warnings(&request, &before, &batch.intents, true);
-    warnings.extend(of_policies);
-    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
-    batch.warnings.extend(warnings);
+    batch.add_gateway_warnings(&request, &before, true).await;
     let resources = AppliedBatch {
         revision: before.revision(),
         documents: dry_run_documents(&request, &batch, results),
         warnings: batch.warnings,
     };
+    Ok(json::response(StatusCode::OK, &Plan { resources, effects }))
+}
 
+/// Returns the problems of a plan, and what could not be checked, as the warnings of a dry run.
+pub(crate) async fn warnings(
+    request: &AuthenticatedRequest,
+    admitted: AdmittedBatch,
+) -> Vec<String> {
+    if admitted
+        .results()
+        .iter()
+        .all(|own| own.outcome == Outcome::Unchanged)
+    {
+        return Vec::new();
+    }
+    let mut warnings = match effects(request, admitted, PlanParameters::default()).await {
+        Ok(effects) => effects.warnings(),
+        Err(problem) => vec![format!(
+            "the effect on gateways was not checked: {}",
+            problem.detail
+        )],
+    };
+    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+    warnings
+}
+
+/// Asks the zones about a change, and returns what the caller may see of their answers.
+async fn effects(
+    request: &AuthenticatedRequest,
+    admitted: AdmittedBatch,
+    parameters: PlanParameters,
+) -> Result<PlanEffects, Problem> {
+    let Some(planner) = &request.api.planner else {
+        return Ok(PlanEffects::default());
+    };
+    let permissions = request.permissions();
+    // A writer could learn as much by writing. A reader could refer to what is hidden from them.
+    if !admitted.can_write && (parameters.xds || !permissions.can_read_everything()) {
+        let hint = "requires permission to write it or, without the Envoy configuration, a rule that allows access READ without limits";
+        return Err(permissions.denied("plan this change", hint).into());
+    }
+    if !admitted.can_write
+        && let Some(patch) = admitted.results().into_iter().find(is_new_patch)
+    {
+        let hint = "requires permission to write the whole change, because a patch can read the secrets in a proxy's configuration";
+        let action = format!("plan a change of {}", patch.key);
+        return Err(permissions.denied(&action, hint).into());
+    }
+
+    let _permit = planner.permits.acquire().await;
+    let before = admitted.view;
     let after = before.preview(admitted.proposal, clock::now());
     let after = after.map_err(|error| Problem::bad_request(error.to_string()))?;
     let latest = after.as_ref().map_or(&before, |(view, _)| view);
@@ -145,7 +171,7 @@ pub(crate) async fn plan(
     if let Some(filter) = filter {
         filter.plan(&mut effects);
     }
-    Ok(json::response(StatusCode::OK, &Plan { resources, effects }))
+    Ok(effects)
 }
 
 /// Returns whether a write supplies operations that a zone runs on unmasked configuration. Even

@@ -43,7 +43,7 @@ async fn dry_run_reports_mistyped_references_of_every_route_api() {
     let mistyped = routes.replace("orders", "ordres");
     let expected = r#"service "ordres" has no endpoint in any zone: did you mean "orders"?"#;
     assert_warnings(&admin.dry_run(&mistyped).await, 3, expected);
-    let path = "/torii/resources?dryRun=true&skipReferences=true";
+    let path = "/torii/resources?dryRun=true&skipZones=true";
     assert_warnings(&admin.call("PUT", path, Some(&mistyped)).await, 0, expected);
     assert_warnings(&admin.apply(&mistyped).await, 0, expected);
     // The change does not cause what is already broken.
