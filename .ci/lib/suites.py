@@ -130,7 +130,7 @@ SUITES = [
         "product",
         "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
-        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/reconcile common/store cli/src global/src zone/src "
+        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store cli/src global/src zone/src "
         "zone/ads/src zone/agent zone/gateway-api/src",
         seconds=300,
         needs=("root", "nftables"),
@@ -169,7 +169,7 @@ SUITES = [
         "rendering",
         "the parity of the route APIs, the effect of every field, and the property tests of the index and the renderer",
         f"{LEFT_OUT}{RENDERING_TESTS}'",
-        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/resource/src common/vip cli/tests/translate {ENVOY} "
+        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/protection common/resource/src common/vip cli/tests/translate {ENVOY} "
         ".config/nextest.toml",
         seconds=270,
     ),

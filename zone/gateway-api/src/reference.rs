@@ -14,7 +14,6 @@ use crate::model::ResolvedCertificate;
 use crate::objects::ApiObjects;
 
 const PENDING: &str = "Pending";
-const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// Why a part of an object is not served, as a condition reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,19 +153,11 @@ impl<'a> ObjectReader<'a> {
         candidate: &SourceMeta,
     ) -> bool {
         let namespace = &*candidate.name.namespace;
-        api::acceptance::selects_namespace(selection, default, own_namespace, namespace)
-            .unwrap_or_else(|| {
-                let name = NamespacedName::new("", namespace);
-                self.depend_on("KubernetesNamespace", &name);
-                let mut stored = self.objects.namespaces.named(&name);
-                let stored = stored.find(|found| found.meta.is_global == candidate.is_global);
-                let mut labels =
-                    stored.map_or_else(BTreeMap::new, |found| found.spec.labels.clone());
-                labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.to_owned());
-                let selector = selection.and_then(|selection| selection.selector.as_ref());
-                let value_of = |key: &str| labels.get(key).map(String::as_str);
-                selector.is_some_and(|selector| selector.matches(value_of))
-            })
+        api::acceptance::selects_namespace(selection, default, own_namespace, namespace, || {
+            let name = NamespacedName::new("", namespace);
+            self.depend_on("KubernetesNamespace", &name);
+            Some(&self.objects.namespaces.written_with(&name, candidate)?.spec)
+        })
     }
 
     /// Returns the certificate that a reference names, and why the reference is invalid. Both are

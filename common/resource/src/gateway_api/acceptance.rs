@@ -1,6 +1,6 @@
-//! The decisions about routes that both the resolver of a zone and a dry run make.
+//! The decisions about routes that both the resolver of a zone and admission make.
 
-use super::{BackendRef, Filter, NamespaceSelection};
+use super::{BackendRef, Filter, KubernetesNamespace, NamespaceSelection};
 use crate::hostname::covers;
 use crate::re2;
 
@@ -11,22 +11,31 @@ pub fn intersection<'a, T: AsRef<str>>(a: &'a T, b: &'a T) -> Option<&'a T> {
         .or_else(|| covers(b.as_ref(), a.as_ref()).then_some(a))
 }
 
-/// Returns whether a selection in `own_namespace` includes `namespace`, or `None` if the labels of
-/// that namespace decide. `default` stands for a missing `from`.
-pub fn selects_namespace(
+/// Returns whether a selection in `own_namespace` includes `namespace`. `default` stands for a missing
+/// `from`. `stored` is called only if the labels of that namespace decide.
+pub fn selects_namespace<'a>(
     selection: Option<&NamespaceSelection>,
     default: &str,
     own_namespace: &str,
     namespace: &str,
-) -> Option<bool> {
+    stored: impl FnOnce() -> Option<&'a KubernetesNamespace>,
+) -> bool {
     match selection
         .and_then(|selection| selection.from.as_deref())
         .unwrap_or(default)
     {
-        "All" => Some(true),
-        "Same" => Some(namespace == own_namespace),
-        "Selector" => None,
-        _ => Some(false),
+        "All" => true,
+        "Same" => namespace == own_namespace,
+        "Selector" => {
+            let stored = stored();
+            let value_of = |key: &str| match key {
+                "kubernetes.io/metadata.name" => Some(namespace),
+                _ => stored?.labels.get(key).map(String::as_str),
+            };
+            let selector = selection.and_then(|selection| selection.selector.as_ref());
+            selector.is_some_and(|selector| selector.matches(value_of))
+        }
+        _ => false,
     }
 }
 

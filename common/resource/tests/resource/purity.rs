@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 12] = [
+const NO_IO_CRATES: [&str; 13] = [
     "common/core",
+    "common/protection",
     "common/resource",
     "common/rollout",
     "common/status",

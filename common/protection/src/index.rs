@@ -1,0 +1,595 @@
+//! Keeps the listeners, matches and restrictions of one store. Clones share their memory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use torii_resource::edge::{EdgeTarget, GatewayPort, MatchKind, Requests, RetainedMatches};
+use torii_resource::gateway_api::{self as api, SourceMeta};
+use torii_resource::labels::ORIGIN_ZONE;
+use torii_resource::meta::label;
+use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey};
+
+use crate::listener::{Listener, PARENT_KINDS};
+use crate::overlap::common_segments;
+use crate::policy::{AUTHENTICATION, RESTRICTION_KINDS, Restriction};
+use crate::route::{ROUTE_KINDS, Route, RouteMatch};
+
+const NAMESPACE_KIND: &str = "KubernetesNamespace";
+
+/// The matches of one hostname, by their [`common_segments`], their route and their position in it.
+type HostMatches = OrdMap<(String, Option<(ResourceKey, usize)>), Arc<RouteMatch>>;
+
+/// A Gateway, ListenerSet or MeshGateway.
+#[derive(Debug)]
+pub(crate) struct Parent {
+    pub(crate) resource: Arc<Resource>,
+    pub(crate) listeners: Vec<Arc<Listener>>,
+}
+
+/// A port and a reversed hostname, so that the names below a wildcard are next to each other.
+type HostKey = (Arc<GatewayPort>, String);
+
+/// What the decision reads from the resources of one control plane.
+#[derive(Clone, Debug, Default)]
+pub struct ProtectionIndex {
+    is_zone: bool,
+    namespaces: OrdMap<ResourceKey, Arc<api::KubernetesNamespace>>,
+    parents: OrdMap<ResourceKey, Arc<Parent>>,
+    /// Each list is sorted by precedence.
+    listeners: OrdMap<HostKey, Vec<Arc<Listener>>>,
+    /// The number of matches of MeshHTTPRoutes on a listener. They replace its MeshGatewayRoutes.
+    mesh_http_matches: OrdMap<HostKey, usize>,
+    pub(crate) routes: OrdMap<ResourceKey, Arc<Route>>,
+    hosts: OrdMap<HostKey, HostMatches>,
+    pub(crate) policies: OrdMap<ResourceKey, Arc<Restriction>>,
+    by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
+    /// The routes whose filters name a policy.
+    filter_users: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
+    /// Those of this control plane.
+    pub(crate) retained: OrdMap<ResourceKey, Arc<RetainedMatches>>,
+}
+
+/// What [`ProtectionIndex::apply`] may have changed.
+#[derive(Debug, Default)]
+pub(crate) struct Affected {
+    /// The routes whose matches or restrictions may differ.
+    pub(crate) routes: BTreeSet<ResourceKey>,
+    pub(crate) policies: BTreeSet<ResourceKey>,
+    pub(crate) has_listeners: bool,
+}
+
+fn host_key(port: &Arc<GatewayPort>, hostname: &str) -> HostKey {
+    (Arc::clone(port), hostname.chars().rev().collect())
+}
+
+/// Returns a hostname, and then the wildcards that cover it, from the narrowest.
+fn covering(hostname: &str) -> Vec<String> {
+    let mut names = vec![hostname.to_owned()];
+    names.extend(
+        hostname
+            .match_indices('.')
+            .map(|(dot, _)| format!("*{}", &hostname[dot..])),
+    );
+    names.push("*".to_owned());
+    names.dedup();
+    names
+}
+
+/// Changes a value, and removes it if that leaves it empty.
+fn edit<K: Ord + Clone, V: Clone + Default + PartialEq>(
+    map: &mut OrdMap<K, V>,
+    key: K,
+    change: impl FnOnce(&mut V),
+) {
+    let mut value = map.remove(&key).unwrap_or_default();
+    change(&mut value);
+    if value != V::default() {
+        map.insert(key, value);
+    }
+}
+
+fn set<V>(
+    map: &mut OrdMap<ResourceKey, Arc<V>>,
+    key: &ResourceKey,
+    value: Option<Arc<V>>,
+) -> Option<Arc<V>> {
+    match value {
+        Some(value) => map.insert(key.clone(), value),
+        None => map.remove(key),
+    }
+}
+
+impl ProtectionIndex {
+    /// Creates an empty index for a control plane.
+    pub fn new(mode: &Mode) -> Self {
+        Self {
+            is_zone: *mode != Mode::Global,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the kinds that it reads.
+    pub fn kinds() -> impl Iterator<Item = &'static str> {
+        let others = [NAMESPACE_KIND, RetainedMatches::DESCRIPTOR.name];
+        ROUTE_KINDS
+            .into_iter()
+            .chain(RESTRICTION_KINDS)
+            .chain(PARENT_KINDS)
+            .chain(others)
+    }
+
+    /// Adds, replaces or removes resources, and ignores those of other [kinds](Self::kinds).
+    pub fn update(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) {
+        self.apply(changes);
+    }
+
+    pub(crate) fn apply(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) -> Affected {
+        let (mut affected, mut routes, mut parents) = (Affected::default(), Vec::new(), Vec::new());
+        let (mut namespaces, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        for (key, resource) in changes {
+            // Each zone answers for its own resources.
+            let resource = resource
+                .clone()
+                .filter(|own| self.is_zone || own.label(label::ORIGIN) != Some(ORIGIN_ZONE));
+            let kind = key.kind.as_str();
+            if ROUTE_KINDS.contains(&kind) {
+                routes.push((key.clone(), resource));
+            } else if PARENT_KINDS.contains(&kind) {
+                parents.push((key.clone(), resource));
+            } else if RESTRICTION_KINDS.contains(&kind) {
+                targets.extend(self.put_policy(key, resource.as_ref()));
+                affected.policies.insert(key.clone());
+            } else if kind == NAMESPACE_KIND {
+                let new = resource.and_then(|own| api::KubernetesNamespace::decode(&own.spec).ok());
+                set(&mut self.namespaces, key, new.map(Arc::new));
+                namespaces.insert(api::original_name(kind, &key.name));
+            } else if kind == RetainedMatches::DESCRIPTOR.name {
+                let new = resource.filter(|own| !self.meta(own).is_global);
+                let new = new.and_then(|own| RetainedMatches::decode(&own.spec).ok());
+                set(&mut self.retained, key, new.map(Arc::new));
+            }
+        }
+        let parents = self.put_parents(parents, !namespaces.is_empty());
+        affected.has_listeners = !parents.is_empty();
+        if affected.has_listeners || !namespaces.is_empty() {
+            for (key, route) in &self.routes.clone() {
+                let namespace = route
+                    .rules
+                    .first()
+                    .and_then(|rule| rule.namespace.as_deref());
+                if namespace.is_some_and(|own| namespaces.contains(own))
+                    || route.parents.iter().any(|own| parents.contains(own))
+                    || !key.mesh.is_empty() && parents.iter().any(|own| own.mesh == key.mesh)
+                {
+                    self.put_route(key, Some(&route.resource), &mut affected);
+                }
+            }
+        }
+        for (key, resource) in routes {
+            self.put_route(&key, resource.as_ref(), &mut affected);
+        }
+        if targets
+            .iter()
+            .any(|own| PARENT_KINDS.contains(&own.kind.as_str()))
+        {
+            for (key, route) in &self.routes {
+                let mut listeners = route.matches.iter().map(|own| &own.listener);
+                if listeners
+                    .any(|own| targets.contains(&own.owner) || targets.contains(&own.gateway))
+                {
+                    affected.routes.insert(key.clone());
+                }
+            }
+        }
+        affected.routes.extend(targets);
+        affected
+    }
+
+    /// Returns the targets and routes whose restrictions may differ.
+    fn put_policy(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Arc<Resource>>,
+    ) -> Vec<ResourceKey> {
+        let new = resource.map(|own| Arc::new(Restriction::new(own, self.meta(own))));
+        let old = set(&mut self.policies, key, new.clone());
+        if old
+            .as_ref()
+            .zip(new.as_ref())
+            .is_some_and(|(old, new)| old.has_same_reach(new))
+        {
+            return Vec::new();
+        }
+        let mut changed = Vec::from_iter(self.filter_users.get(key).into_iter().flatten().cloned());
+        for target in old.iter().flat_map(|own| &own.targets) {
+            edit(&mut self.by_target, target.key.clone(), |all| {
+                drop(all.remove(key))
+            });
+            changed.push(target.key.clone());
+        }
+        for target in new.iter().flat_map(|own| &own.targets) {
+            self.by_target
+                .entry(target.key.clone())
+                .or_default()
+                .insert(key.clone());
+            changed.push(target.key.clone());
+        }
+        changed
+    }
+
+    /// Returns the parents whose listeners have changed, by the keys that they were written with.
+    fn put_parents(
+        &mut self,
+        mut parents: Vec<(ResourceKey, Option<Arc<Resource>>)>,
+        has_namespaces: bool,
+    ) -> BTreeSet<ResourceKey> {
+        if has_namespaces
+            || parents
+                .iter()
+                .any(|(key, _)| key.kind.as_str() == "Gateway")
+        {
+            let sets = self
+                .parents
+                .iter()
+                .filter(|(key, _)| key.kind.as_str() == "ListenerSet");
+            parents.extend(sets.map(|(key, own)| (key.clone(), Some(own.resource.clone()))));
+        }
+        // This puts Gateways before their ListenerSets, and keeps the new version of each.
+        parents.sort_by(|left, right| left.0.cmp(&right.0));
+        parents.dedup_by(|next, kept| next.0 == kept.0);
+        let mut changed = BTreeSet::new();
+        for (key, resource) in parents {
+            let listeners = resource
+                .as_ref()
+                .and_then(|own| self.read_listeners(own))
+                .unwrap_or_default();
+            let new = resource.map(|resource| {
+                Arc::new(Parent {
+                    resource,
+                    listeners: listeners.clone(),
+                })
+            });
+            let old = set(&mut self.parents, &key, new);
+            if old.as_ref().is_some_and(|old| old.listeners == listeners) {
+                continue;
+            }
+            for own in old.iter().flat_map(|old| &old.listeners) {
+                edit(
+                    &mut self.listeners,
+                    host_key(&own.port, &own.hostname),
+                    |all| all.retain(|other| other.owner != key),
+                );
+            }
+            for own in listeners {
+                let all = self
+                    .listeners
+                    .entry(host_key(&own.port, &own.hostname))
+                    .or_default();
+                all.push(own);
+                all.sort_by_key(|own| (own.precedence, own.owner.clone()));
+            }
+            let kind = key.kind.as_str();
+            changed.insert(ResourceKey::new(
+                kind,
+                &key.mesh,
+                api::original_name(kind, &key.name),
+            ));
+        }
+        changed
+    }
+
+    fn put_route(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Arc<Resource>>,
+        affected: &mut Affected,
+    ) {
+        let new = resource.map(|own| Arc::new(Route::new(own, self)));
+        let old = set(&mut self.routes, key, new.clone());
+        if old
+            .as_ref()
+            .zip(new.as_ref())
+            .is_some_and(|(old, new)| old.matches == new.matches && old.rules == new.rules)
+        {
+            return;
+        }
+        affected.routes.insert(key.clone());
+        for (route, is_added) in [(old, false), (new, true)] {
+            let Some(route) = route else { continue };
+            for policy in route.rules.iter().flat_map(|rule| &rule.filters) {
+                edit(&mut self.filter_users, policy.clone(), |all| {
+                    if is_added {
+                        all.insert(key.clone())
+                    } else {
+                        all.remove(key)
+                    };
+                });
+            }
+            for (position, own) in route.matches.iter().enumerate() {
+                let port = &own.listener.port;
+                let id = (
+                    common_segments(&own.requests.matcher.path),
+                    Some((key.clone(), position)),
+                );
+                edit(
+                    &mut self.hosts,
+                    host_key(port, &own.requests.hostname),
+                    |all| {
+                        if is_added {
+                            all.insert(id, Arc::clone(own))
+                        } else {
+                            all.remove(&id)
+                        };
+                    },
+                );
+                if own.requests.kind == MatchKind::MeshHttpRoute {
+                    edit(
+                        &mut self.mesh_http_matches,
+                        host_key(port, &own.listener.hostname),
+                        |count| {
+                            *count = if is_added { *count + 1 } else { *count - 1 };
+                        },
+                    );
+                }
+            }
+        }
+    }
+
+    /// In the result, `is_global` means that this is a zone's copy.
+    pub(crate) fn meta(&self, resource: &Resource) -> SourceMeta {
+        let mut meta = SourceMeta::of(resource);
+        meta.is_global &= self.is_zone;
+        meta
+    }
+
+    pub(crate) const fn is_zone(&self) -> bool {
+        self.is_zone
+    }
+
+    /// Returns the parent that a reference finds. A global object never finds one of the zone.
+    pub(crate) fn parent(
+        &self,
+        reference: &api::ParentRef,
+        from: &SourceMeta,
+    ) -> Option<&Arc<Parent>> {
+        let (kind, name) = reference.target(&from.name.namespace)?;
+        let (name, get) = (name.resource_name(), |name: &str| {
+            self.parents.get(&ResourceKey::new(kind, "", name))
+        });
+        get(&name)
+            .filter(|_| !from.is_global)
+            .or_else(|| get(&api::copy_name(&name)))
+    }
+
+    pub(crate) fn mesh_gateways<'a>(
+        &'a self,
+        mesh: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Parent>> {
+        let all = self
+            .parents
+            .range(ResourceKey::new("MeshGateway", mesh, "")..);
+        all.take_while(move |(key, _)| key.mesh == mesh)
+            .map(|(_, own)| own)
+    }
+
+    /// Returns whether a selection in `own_namespace` includes the namespace of `candidate`.
+    pub(crate) fn selects(
+        &self,
+        selection: Option<&api::NamespaceSelection>,
+        default: &str,
+        own_namespace: &str,
+        candidate: &SourceMeta,
+    ) -> bool {
+        let namespace = &*candidate.name.namespace;
+        api::acceptance::selects_namespace(selection, default, own_namespace, namespace, || {
+            let name = if candidate.is_global {
+                api::copy_name(namespace)
+            } else {
+                namespace.to_owned()
+            };
+            self.namespaces
+                .get(&ResourceKey::new(NAMESPACE_KIND, "", &name))
+                .map(Arc::as_ref)
+        })
+    }
+
+    /// Returns the listener that gets the requests for a hostname.
+    pub(crate) fn listener_for(
+        &self,
+        port: &Arc<GatewayPort>,
+        hostname: &str,
+    ) -> Option<&Arc<Listener>> {
+        covering(hostname)
+            .iter()
+            .find_map(|name| self.listeners.get(&host_key(port, name))?.first())
+    }
+
+    /// Returns whether a match is in the virtual host that serves `hostname`, which it must cover.
+    pub(crate) fn serves(&self, own: &RouteMatch, hostname: &str) -> bool {
+        let port = &own.listener.port;
+        let Some(listener) = self.listener_for(port, hostname) else {
+            return false;
+        };
+        if own.requests.kind != MatchKind::MeshGatewayRoute {
+            return *listener == own.listener;
+        }
+        // gateway-xds §1.5 to §1.7.
+        if self
+            .mesh_http_matches
+            .contains_key(&host_key(port, &listener.hostname))
+        {
+            return false;
+        }
+        if own.requests.hostname == "*" {
+            let is_named =
+                |name: &String| name != "*" && self.hosts.contains_key(&host_key(port, name));
+            return *listener == own.listener && !covering(hostname).iter().any(is_named);
+        }
+        *listener == own.listener
+            || port.protocol == "HTTP"
+                && own.listener.hostname == "*"
+                && own.listener.owner == listener.owner
+    }
+
+    /// Returns the matches whose hostname and path may overlap with those of `requests`. Without `has_narrower_hosts`,
+    /// their hostname covers it.
+    pub(crate) fn near(&self, requests: &Requests, has_narrower_hosts: bool) -> Vec<&RouteMatch> {
+        let port = Arc::new(requests.port.clone());
+        let wider = covering(&requests.hostname);
+        let mut hosts = Vec::from_iter(
+            wider
+                .iter()
+                .filter_map(|name| self.hosts.get(&host_key(&port, name))),
+        );
+        if let Some(suffix) = requests
+            .hostname
+            .strip_prefix('*')
+            .filter(|_| has_narrower_hosts)
+        {
+            let (first, own) = (host_key(&port, suffix), host_key(&port, &requests.hostname));
+            let below = self
+                .hosts
+                .range(first.clone()..)
+                .take_while(|(key, _)| key.0 == port && key.1.starts_with(&first.1));
+            hosts.extend(below.filter(|(key, _)| **key != own).map(|(_, all)| all));
+        }
+        let (path, mut found) = (common_segments(&requests.matcher.path), Vec::new());
+        for all in hosts {
+            for (slash, _) in path.match_indices('/') {
+                let start = &path[..=slash];
+                let is_near = |other: &str| {
+                    if start == path {
+                        other.starts_with(start)
+                    } else {
+                        other == start
+                    }
+                };
+                let near = all
+                    .range((start.to_owned(), None)..)
+                    .take_while(|(key, _)| is_near(&key.0));
+                found.extend(near.map(|(_, own)| &**own));
+            }
+        }
+        found
+    }
+
+    /// Returns the policies that name an object which was written in the same place, each with the entry.
+    fn targeting<'a>(
+        &'a self,
+        object: &ResourceKey,
+        is_global: bool,
+    ) -> Vec<(&'a Restriction, &'a EdgeTarget)> {
+        let mut found = Vec::new();
+        for policy in self
+            .by_target
+            .get(object)
+            .into_iter()
+            .flatten()
+            .filter_map(|key| self.policies.get(key))
+        {
+            for target in &policy.targets {
+                if target.key == *object
+                    && !target.is_forbidden
+                    && policy.meta.is_global == is_global
+                {
+                    found.push((&**policy, target));
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the policies of a listener, each with its level: its owner, and how specific it is there.
+    pub(crate) fn of_listener(&self, listener: &Listener) -> Vec<((u8, u8), &Restriction)> {
+        let mut found = Vec::new();
+        if listener.owner != listener.gateway {
+            let gateway = self.parents.get(&listener.gateway);
+            let is_global =
+                gateway.map_or(listener.is_global, |own| self.meta(&own.resource).is_global);
+            for (policy, target) in self.targeting(&listener.gateway, is_global) {
+                if target.reference.section_name.is_none() {
+                    found.push(((0, 0), policy));
+                }
+            }
+        }
+        for (policy, EdgeTarget { reference, .. }) in
+            self.targeting(&listener.owner, listener.is_global)
+        {
+            if listener.is_selected_by(reference) {
+                let is_section = reference.section_name.is_some() || !reference.tags.is_empty();
+                found.push(((1, u8::from(is_section)), policy));
+            }
+        }
+        found
+    }
+
+    /// Returns the restrictions of a match, which may be from another version of the index.
+    pub(crate) fn restrictions(&self, own: &RouteMatch) -> Vec<&Restriction> {
+        let (rule, mut all) = (&own.rule, self.of_listener(&own.listener));
+        all.retain(|(_, policy)| {
+            !policy.exemptions.contains(
+                rule.route.kind.as_str(),
+                &rule.route.name,
+                rule.name.as_deref(),
+            )
+        });
+        for (policy, target) in self.targeting(&rule.route, rule.is_global) {
+            match &target.reference.section_name {
+                None => all.push(((2, 0), policy)),
+                name if *name == rule.name => all.push(((2, 1), policy)),
+                Some(_) => {}
+            }
+        }
+        all.extend(
+            rule.filters
+                .iter()
+                .filter_map(|key| Some(((2, 2), &**self.policies.get(key)?))),
+        );
+        all.sort_by_cached_key(|((owner, level), policy)| {
+            (*owner, std::cmp::Reverse(*level), policy.meta.precedence())
+        });
+        // One AuthenticationPolicy applies, as in zone/translate/src/edge/combine.rs.
+        let (mut selected, mut authentication) = (Vec::new(), None::<(u8, &Restriction)>);
+        for ((owner, _), policy) in all {
+            if policy.key().kind.as_str() != AUTHENTICATION {
+                selected.push(policy);
+            } else if authentication
+                .is_none_or(|(other, broader)| other < owner && broader.is_overridable)
+            {
+                authentication = Some((owner, policy));
+            }
+        }
+        selected.extend(authentication.map(|(_, policy)| policy));
+        selected.retain(|policy| {
+            let is_for_streams = matches!(
+                policy.key().kind.as_str(),
+                "AuthorizationPolicy" | "ClientTrafficPolicy"
+            );
+            !policy.checks.is_empty() && (is_for_streams || own.listener.is_http())
+        });
+        selected
+    }
+
+    /// Returns the targets of a policy that do not exist, or that it may not have.
+    pub(crate) fn missing_targets<'a>(&self, policy: &'a Restriction) -> Vec<&'a EdgeTarget> {
+        let exists = |EdgeTarget { key, reference, .. }: &EdgeTarget| {
+            if let Some(parent) = self.parents.get(key) {
+                return parent.listeners.is_empty()
+                    || parent
+                        .listeners
+                        .iter()
+                        .any(|own| own.is_selected_by(reference));
+            }
+            let section = &reference.section_name;
+            self.routes.get(key).is_some_and(|route| {
+                section.is_none() || route.rules.iter().any(|rule| rule.name == *section)
+            })
+        };
+        policy
+            .targets
+            .iter()
+            .filter(|own| own.is_forbidden || !exists(own))
+            .collect()
+    }
+}

@@ -1,0 +1,21 @@
+//! Decides which requests lose a restriction in a change, and which of them stay closed (decision 050).
+//!
+//! It reads only resources, so its answer needs no zone and no proxy. Where it cannot tell, it assumes
+//! that a restriction is lost. `zone/explain/tests/protection` compares it with what zones serve.
+//!
+//! Pure: no I/O, clock or randomness.
+
+mod index;
+mod listener;
+mod loss;
+mod overlap;
+mod policy;
+mod retain;
+mod route;
+mod search;
+
+pub use index::ProtectionIndex;
+pub use loss::{Loss, LossCause};
+pub use policy::RESTRICTION_KINDS;
+pub use retain::{Decision, WriteContext, decide};
+pub use route::ROUTE_KINDS;

@@ -1,0 +1,347 @@
+//! Finds the requests that had a restriction before a change, and are served without it afterward.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use torii_resource::ResourceKey;
+use torii_resource::edge::{MatchKind, Requests};
+use torii_resource::hostname::covers;
+
+use crate::index::ProtectionIndex;
+use crate::listener::Listener;
+use crate::overlap::{covers_path, implies_conditions};
+use crate::policy::Restriction;
+use crate::route::{ANY, RouteMatch, compare_specificity};
+use crate::search::{Search, TooComplex};
+
+/// Why requests are served without a restriction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LossCause {
+    /// Their match is gone or has lost a tie, so they fall to another route. They can be closed.
+    Fallthrough,
+    /// A route asks for them in its own right, for example with a more specific match.
+    Takeover,
+    /// A policy was changed or deleted. This needs no confirmation.
+    PolicyChange,
+}
+
+/// Requests that lose a restriction.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Loss {
+    /// Why they do.
+    pub cause: LossCause,
+    /// The policy that they lose.
+    pub policy: ResourceKey,
+    /// Their hostname, port and path.
+    pub requests: String,
+    /// What is no longer checked, in words.
+    pub checks: String,
+    /// The route or gateway that serves them without it.
+    pub served_by: ResourceKey,
+}
+
+impl Loss {
+    pub(crate) fn new(
+        cause: LossCause,
+        policy: &Restriction,
+        requests: &Requests,
+        served_by: &ResourceKey,
+    ) -> Self {
+        Self {
+            cause,
+            policy: policy.key().clone(),
+            requests: requests.to_string(),
+            checks: Vec::from_iter(policy.checks.iter().copied()).join(" and "),
+            served_by: served_by.clone(),
+        }
+    }
+}
+
+/// Leaves out `served_by`, which a caller may not be allowed to see.
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "removes {} ({}) from {}",
+            self.checks, self.policy, self.requests
+        )
+    }
+}
+
+/// A match that a restriction may have lost. It is retained unless the restriction still covers it.
+pub(crate) struct LostMatch {
+    pub(crate) policy: ResourceKey,
+    pub(crate) requests: Requests,
+    pub(crate) awaits_target: bool,
+}
+
+/// The result of comparing the routes. The losses by [`LossCause::Fallthrough`] follow from `lost`.
+#[derive(Default)]
+pub(crate) struct Comparison {
+    pub(crate) losses: BTreeSet<Loss>,
+    pub(crate) lost: Vec<LostMatch>,
+}
+
+pub(crate) fn matches_of<'a>(
+    index: &'a ProtectionIndex,
+    route: &ResourceKey,
+) -> impl Iterator<Item = &'a RouteMatch> + use<'a> {
+    index
+        .routes
+        .get(route)
+        .into_iter()
+        .flat_map(|route| &route.matches)
+        .map(|own| &**own)
+}
+
+pub(crate) fn has_policy(
+    index: &ProtectionIndex,
+    listener: &Listener,
+    policy: &Restriction,
+) -> bool {
+    index
+        .of_listener(listener)
+        .iter()
+        .any(|(_, own)| own.is_like(policy))
+}
+
+impl Search<'_> {
+    /// Follows the requests of a match that the route had before the change.
+    pub(crate) fn follow_old(
+        &self,
+        old: &RouteMatch,
+        found: &mut Comparison,
+    ) -> Result<(), TooComplex> {
+        let (requests, policies) = (&old.requests, self.before.restrictions(old));
+        if policies.is_empty()
+            || old.rule.is_redirect
+            || !self.before.serves(old, &requests.hostname)
+        {
+            return Ok(());
+        }
+        for policy in policies {
+            let awaits_target = !self.still_names(old, policy);
+            if !awaits_target || self.has_new_missing_target(policy) {
+                if self.has_dropped_filter(old, policy) {
+                    found.losses.insert(Loss::new(
+                        LossCause::Takeover,
+                        policy,
+                        requests,
+                        &old.rule.route,
+                    ));
+                } else if self.was_reachable(old) {
+                    let requests = self
+                        .lost_listener(old, policy)
+                        .unwrap_or_else(|| requests.clone());
+                    found.lost.push(LostMatch {
+                        policy: policy.key().clone(),
+                        requests,
+                        awaits_target,
+                    });
+                }
+            }
+            if !awaits_target {
+                self.find_moved(old, policy, found);
+            }
+        }
+        for new in self.overlapping(self.after, requests, true)? {
+            self.compare(old, new, found)?;
+        }
+        Ok(())
+    }
+
+    /// Finds the requests that a match takes from others, and those that it should have got.
+    pub(crate) fn follow_new(
+        &self,
+        new: &RouteMatch,
+        found: &mut Comparison,
+    ) -> Result<(), TooComplex> {
+        for old in self.overlapping(self.before, &new.requests, true)? {
+            self.compare(old, new, found)?;
+        }
+        let earlier =
+            matches_of(self.before, &new.rule.route).find(|own| own.requests == new.requests);
+        let earlier = earlier
+            .map(|own| self.before.restrictions(own))
+            .unwrap_or_default();
+        for policy in self.after.restrictions(new) {
+            if !earlier.iter().any(|own| own.is_like(policy))
+                && !has_policy(self.after, &new.listener, policy)
+            {
+                self.find_shadowing(new, policy, found)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the policies after the change would still give an old match `policy`.
+    fn still_names(&self, old: &RouteMatch, policy: &Restriction) -> bool {
+        self.after
+            .restrictions(old)
+            .iter()
+            .any(|own| own.key() == policy.key())
+    }
+
+    fn has_new_missing_target(&self, old: &Restriction) -> bool {
+        self.after.policies.get(old.key()).is_some_and(|new| {
+            let missing = self.after.missing_targets(new);
+            missing.iter().any(|own| {
+                old.targets
+                    .iter()
+                    .all(|other| other.reference != own.reference)
+            })
+        })
+    }
+
+    /// A match that another has shadowed protected nothing, and must not close the other's requests.
+    fn was_reachable(&self, old: &RouteMatch) -> bool {
+        !matches!(self.served_before(old), Ok(false))
+    }
+
+    /// Returns whether the route has kept a match, and no longer names the policy in a filter.
+    fn has_dropped_filter(&self, old: &RouteMatch, policy: &Restriction) -> bool {
+        old.rule.filters.contains(policy.key())
+            && matches_of(self.after, &old.rule.route).any(|new| {
+                new.requests == old.requests
+                    && !new.rule.is_redirect
+                    && !self
+                        .after
+                        .restrictions(new)
+                        .iter()
+                        .any(|own| own.is_like(policy))
+            })
+    }
+
+    /// Returns the whole listener of a match, if one with the same hostname has replaced it without `policy`.
+    fn lost_listener(&self, old: &RouteMatch, policy: &Restriction) -> Option<Requests> {
+        let hostname = &old.listener.hostname;
+        let new = self.after.listener_for(&old.listener.port, hostname)?;
+        let is_lost = new.hostname == *hostname
+            && has_policy(self.before, &old.listener, policy)
+            && !has_policy(self.after, new, policy);
+        is_lost.then(|| Requests {
+            port: old.requests.port.clone(),
+            hostname: hostname.clone(),
+            route_hostname: hostname.clone(),
+            kind: MatchKind::Listener,
+            matcher: ANY,
+        })
+    }
+
+    /// Reports a match that has left the port of its policy for one without it.
+    fn find_moved(&self, old: &RouteMatch, policy: &Restriction, found: &mut Comparison) {
+        let route = &old.rule.route;
+        if matches_of(self.after, route).any(|own| own.requests.port == old.requests.port) {
+            return;
+        }
+        for new in matches_of(self.after, route) {
+            if new.requests.matcher == old.requests.matcher
+                && matches_of(self.before, route).all(|own| own.requests.port != new.requests.port)
+                && !missing_checks(policy, &self.after.restrictions(new)).is_empty()
+            {
+                found
+                    .losses
+                    .insert(Loss::new(LossCause::Takeover, policy, &new.requests, route));
+            }
+        }
+    }
+
+    /// Reports what requests lose that go from `old` to `new`.
+    fn compare(
+        &self,
+        old: &RouteMatch,
+        new: &RouteMatch,
+        found: &mut Comparison,
+    ) -> Result<(), TooComplex> {
+        let policies = self.before.restrictions(old);
+        if policies.is_empty() || old.rule.is_redirect || new.rule.is_redirect {
+            return Ok(());
+        }
+        let remaining = self.restrictions(self.after, new)?;
+        for policy in policies {
+            let checks = missing_checks(policy, &remaining);
+            let is_same = remaining.iter().any(|own| own.is_like(policy));
+            if is_same && checks.is_empty() {
+                continue;
+            }
+            let Some(shared) = self.taken(&old.requests, Some(old), new)? else {
+                return Ok(());
+            };
+            let cause = if is_same || !self.still_names(old, policy) {
+                LossCause::PolicyChange
+            } else if self.lost_listener(old, policy).is_some()
+                || self.has_dropped_filter(old, policy)
+            {
+                continue;
+            } else if compare_specificity(&new.requests, &old.requests).is_lt()
+                || !covers(&new.listener.hostname, &old.requests.hostname)
+            {
+                LossCause::Takeover
+            } else {
+                found.lost.push(LostMatch {
+                    policy: policy.key().clone(),
+                    requests: old.requests.clone(),
+                    awaits_target: false,
+                });
+                continue;
+            };
+            // A route that asks for the requests may check them in its own way.
+            if !checks.is_empty() {
+                found.losses.insert(Loss {
+                    checks: checks.join(" and "),
+                    ..Loss::new(cause, policy, &shared, &new.rule.route)
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports a newly restricted match whose requests all go to a route without the restriction.
+    fn find_shadowing(
+        &self,
+        new: &RouteMatch,
+        policy: &Restriction,
+        found: &mut Comparison,
+    ) -> Result<(), TooComplex> {
+        let requests = &new.requests;
+        for other in self.overlapping(self.after, requests, false)? {
+            let is_shadowing = other.precedes(new)
+                && !other.rule.is_redirect
+                && other.listener == new.listener
+                && covers_path(&other.requests.matcher.path, &requests.matcher.path)
+                && implies_conditions([&requests.matcher; 2], &other.requests.matcher);
+            if !is_shadowing
+                || missing_checks(policy, &self.restrictions(self.after, other)?).is_empty()
+                || self.taken(requests, None, other)?.is_none()
+            {
+                continue;
+            }
+            // Otherwise a team could close the older route of another.
+            let is_own = (&other.rule.namespace, other.rule.is_global)
+                == (&new.rule.namespace, new.rule.is_global);
+            if is_own && compare_specificity(&other.requests, requests).is_eq() {
+                found.lost.push(LostMatch {
+                    policy: policy.key().clone(),
+                    requests: requests.clone(),
+                    awaits_target: false,
+                });
+            } else {
+                found.losses.insert(Loss::new(
+                    LossCause::Takeover,
+                    policy,
+                    requests,
+                    &other.rule.route,
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns what `policy` checks, and none of `others` does.
+fn missing_checks(policy: &Restriction, others: &[&Restriction]) -> Vec<&'static str> {
+    let checks = policy.checks.iter().copied();
+    checks
+        .filter(|check| others.iter().all(|own| !own.checks.contains(check)))
+        .collect()
+}

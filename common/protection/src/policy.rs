@@ -1,0 +1,115 @@
+//! What a restriction checks, and what it names.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+use torii_resource::edge::{self, EdgeTarget, Exemptions, LimitMode, PolicySpec};
+use torii_resource::gateway_api::{self as api, SourceMeta, label};
+use torii_resource::{Resource, ResourceKey};
+
+/// The kinds of policies whose loss is noticed.
+pub const RESTRICTION_KINDS: [&str; 5] = [
+    AUTHENTICATION,
+    "AuthorizationPolicy",
+    "BodyLimitPolicy",
+    "ClientTrafficPolicy",
+    "RateLimitPolicy",
+];
+pub(crate) const AUTHENTICATION: &str = "AuthenticationPolicy";
+
+#[derive(Debug)]
+pub(crate) struct Restriction {
+    pub(crate) resource: Arc<Resource>,
+    pub(crate) meta: SourceMeta,
+    /// Each with the key that it has in this store.
+    pub(crate) targets: Vec<EdgeTarget>,
+    pub(crate) exemptions: Exemptions,
+    pub(crate) is_overridable: bool,
+    /// What it checks, in words. Empty if it refuses no request.
+    pub(crate) checks: BTreeSet<&'static str>,
+    /// The spec, without the fields that say where it applies.
+    settings: Value,
+}
+
+impl Restriction {
+    pub(crate) fn new(resource: &Arc<Resource>, meta: SourceMeta) -> Self {
+        let spec = PolicySpec::parse(resource.key.kind.as_str(), &resource.spec).ok();
+        let mut settings: Value = serde_json::from_slice(&resource.spec).unwrap_or_default();
+        if let Some(fields) = settings.as_object_mut() {
+            fields.retain(|name, _| {
+                !["targetRefs", "exemptRoutes", "overridable"].contains(&&**name)
+            });
+        }
+        let mut targets = edge::targets(resource);
+        for target in targets
+            .iter_mut()
+            .filter(|own| meta.is_global && !own.is_kuma())
+        {
+            target.key.name = api::copy_name(&target.key.name);
+        }
+        let exemptions = spec
+            .as_ref()
+            .map(|spec| Exemptions::of(spec, &meta.name.namespace));
+        Self {
+            resource: Arc::clone(resource),
+            targets,
+            exemptions: exemptions.unwrap_or_default(),
+            is_overridable: matches!(&spec, Some(PolicySpec::Authentication(own)) if own.overridable),
+            checks: checks(spec.as_ref()),
+            settings,
+            meta,
+        }
+    }
+
+    pub(crate) fn key(&self) -> &ResourceKey {
+        &self.meta.key
+    }
+
+    pub(crate) fn confirmation(&self) -> Option<&str> {
+        self.resource.label(label::ALLOW_UNPROTECTED)
+    }
+
+    /// Returns whether both are versions of one policy, or refuse the same clients.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        self.key() == other.key()
+            || self.key().kind == other.key().kind
+                && self.meta.name.namespace == other.meta.name.namespace
+                && self.meta.is_global == other.meta.is_global
+                && self.settings == other.settings
+    }
+
+    /// Returns whether both versions apply the same checks in the same places.
+    pub(crate) fn has_same_reach(&self, other: &Self) -> bool {
+        self.targets == other.targets
+            && self.exemptions == other.exemptions
+            && self.is_overridable == other.is_overridable
+            && self.checks == other.checks
+    }
+}
+
+fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
+    let all = match spec {
+        Some(PolicySpec::Authentication(own)) => vec![(own.none.is_none(), "authentication")],
+        Some(PolicySpec::Authorization(own)) => vec![
+            (own.source_ips.is_some(), "an address rule"),
+            (
+                own.allow.is_some() || own.external.is_some(),
+                "authorization",
+            ),
+        ],
+        Some(PolicySpec::BodyLimit(_)) => vec![(true, "a body limit")],
+        Some(PolicySpec::ClientTraffic(own)) => vec![(
+            own.client_certificate.is_some(),
+            "the check of client certificates",
+        )],
+        Some(PolicySpec::RateLimit(own)) => {
+            vec![(own.mode != Some(LimitMode::Shadow), "a rate limit")]
+        }
+        // An invalid policy refuses every request.
+        _ => vec![(true, "a restriction")],
+    };
+    all.into_iter()
+        .filter_map(|(is_set, name)| is_set.then_some(name))
+        .collect()
+}

@@ -1,0 +1,360 @@
+//! Keeps the matches that restrictions have lost, and closes those that a weaker route would serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::edge::{MatchKind, Requests, RetainedMatch, RetainedMatches};
+use torii_resource::gateway_api::original_name;
+use torii_resource::hostname::covers;
+use torii_resource::{JsonKind as _, Resource, ResourceKey};
+
+use crate::index::{Affected, ProtectionIndex};
+use crate::loss::{Comparison, Loss, LossCause, LostMatch, has_policy, matches_of};
+use crate::policy::Restriction;
+use crate::route::compare_specificity;
+use crate::search::{Search, TooComplex};
+
+/// How long a match that no route serves is retained, while its policy has all its targets. The rest of
+/// a change that is applied in parts arrives in this time.
+const UNSERVED_SECONDS: i64 = 3_600;
+/// How many matches that no route serves a policy retains.
+const MAX_UNSERVED: usize = 256;
+
+/// What the decision needs to know about a write, besides its resources.
+#[derive(Clone, Copy)]
+pub struct WriteContext<'a> {
+    /// In Unix seconds.
+    pub now: i64,
+    /// Returns whether the writer has confirmed the losses of a policy.
+    pub is_confirmed: &'a dyn Fn(&Resource) -> bool,
+}
+
+impl std::fmt::Debug for WriteContext<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WriteContext")
+            .field("now", &self.now)
+            .finish_non_exhaustive()
+    }
+}
+
+/// What a write does to the restrictions.
+#[derive(Debug, Default)]
+pub struct Decision {
+    /// What it newly takes from requests.
+    pub losses: BTreeSet<Loss>,
+    /// The written restrictions that lack a target, each with the field and the target in words.
+    pub missing_targets: Vec<(ResourceKey, String)>,
+    /// Whether the routes were too many or too complex to compare. `losses` may then lack some.
+    pub is_incomplete: bool,
+    /// What to store in the same revision, which closes the unconfirmed losses by fallthrough. `None` is a delete.
+    pub retained: Vec<(ResourceKey, Option<RetainedMatches>)>,
+}
+
+/// Decides on a write of `changes`, in which `None` is a delete, to the store that `before` has indexed.
+pub fn decide(
+    before: &ProtectionIndex,
+    changes: &[(ResourceKey, Option<Arc<Resource>>)],
+    context: WriteContext<'_>,
+) -> Decision {
+    let mut after = before.clone();
+    let affected = after.apply(changes);
+    let old = Vec::from_iter(
+        affected
+            .routes
+            .iter()
+            .flat_map(|key| matches_of(before, key)),
+    );
+    let new = Vec::from_iter(
+        affected
+            .routes
+            .iter()
+            .flat_map(|key| matches_of(&after, key)),
+    );
+    let search = Search::new(before, &after, old.len() + new.len());
+    let (mut found, mut decision) = (Comparison::default(), Decision::default());
+    for own in &old {
+        decision.is_incomplete |= search.follow_old(own, &mut found).is_err();
+    }
+    for own in &new {
+        decision.is_incomplete |= search.follow_new(own, &mut found).is_err();
+    }
+    decision.losses = found.losses;
+
+    let mut lost: BTreeMap<ResourceKey, Vec<LostMatch>> = BTreeMap::new();
+    for own in found.lost {
+        lost.entry(own.policy.clone()).or_default().push(own);
+    }
+    let hostnames = BTreeSet::from_iter(old.iter().chain(&new).map(|own| &*own.requests.hostname));
+    for policy in retaining_policies(&after, &affected, &hostnames) {
+        lost.entry(policy).or_default();
+    }
+    for (policy, lost) in lost {
+        let key = retained_key(&policy, &after);
+        let stored = after.retained.get(&key).map_or(&[][..], |own| &own.matches);
+        let is_written = affected.policies.contains(&policy);
+        let matches = match after.policies.get(&policy) {
+            Some(own) => search.retain(own, is_written, stored, lost, context, &mut decision),
+            None if is_written => Vec::new(),
+            // A zone that has lost its store gets the objects of its cluster after its own backup.
+            None => continue,
+        };
+        if matches != stored {
+            let spec = RetainedMatches {
+                policy_kind: policy.kind.to_string(),
+                policy_name: policy.name,
+                matches,
+            };
+            decision
+                .retained
+                .push((key, Some(spec).filter(|own| !own.matches.is_empty())));
+        }
+    }
+
+    let losses = std::mem::take(&mut decision.losses).into_iter();
+    decision.losses.extend(losses.map(|mut loss| {
+        if search.has_new_confirmation(&loss.policy) {
+            loss.cause = LossCause::PolicyChange;
+        }
+        loss
+    }));
+    for policy in affected
+        .policies
+        .iter()
+        .filter_map(|key| after.policies.get(key))
+        .filter(|own| !own.checks.is_empty())
+    {
+        for target in after.missing_targets(policy) {
+            let part = match &target.reference.section_name {
+                Some(name) => format!("the listener or rule {name} of "),
+                None if target.reference.tags.is_empty() => String::new(),
+                None => "a listener with these tags in ".to_owned(),
+            };
+            let cause = if target.is_forbidden {
+                "is only for an administrator to target"
+            } else {
+                "does not exist"
+            };
+            let message = format!("{}: {part}{} {cause}", target.field(), target.key);
+            decision
+                .missing_targets
+                .push((policy.key().clone(), message));
+        }
+    }
+    decision
+}
+
+/// Returns the policies whose retained matches a change may affect. It has matches for `hostnames`.
+fn retaining_policies(
+    index: &ProtectionIndex,
+    affected: &Affected,
+    hostnames: &BTreeSet<&str>,
+) -> Vec<ResourceKey> {
+    let mut policies = Vec::new();
+    if affected.routes.is_empty() && affected.policies.is_empty() && !affected.has_listeners {
+        return policies;
+    }
+    let has_wildcard = hostnames.first().is_some_and(|own| own.starts_with('*'));
+    for retained in index.retained.values() {
+        let is_near = retained.matches.iter().any(|own| {
+            let hostname = &*own.requests.hostname;
+            own.awaits_target
+                || has_wildcard
+                || hostname.starts_with('*')
+                || hostnames.contains(hostname)
+        });
+        if is_near || affected.has_listeners || affected.policies.contains(&retained.policy()) {
+            policies.push(retained.policy());
+        }
+    }
+    policies
+}
+
+/// The name is short whatever that of the policy, and a zone's differs from the global control plane's.
+fn retained_key(policy: &ResourceKey, index: &ProtectionIndex) -> ResourceKey {
+    let kind = policy.kind.as_str();
+    let digest = blake3::hash(format!("{kind}/{}/{}", policy.name, index.is_zone()).as_bytes());
+    let namespace = original_name(kind, &policy.name)
+        .rsplit('.')
+        .next()
+        .unwrap_or_default();
+    ResourceKey::new(
+        RetainedMatches::DESCRIPTOR.name,
+        "",
+        &format!("{}.{namespace}", &digest.to_hex()[..20]),
+    )
+}
+
+/// Who serves the requests of a retained match.
+enum Served<'a> {
+    WithPolicy,
+    NotAll,
+    Weaker {
+        gateway: &'a ResourceKey,
+        by: &'a ResourceKey,
+        requests: Box<Requests>,
+    },
+}
+
+impl<'a> Search<'a> {
+    fn has_new_confirmation(&self, policy: &ResourceKey) -> bool {
+        let versions = self
+            .before
+            .policies
+            .get(policy)
+            .zip(self.after.policies.get(policy));
+        versions.is_some_and(|(old, new)| {
+            new.confirmation().is_some() && new.confirmation() != old.confirmation()
+        })
+    }
+
+    /// Returns the matches that a policy retains after the change, and reports those that it newly closes.
+    fn retain(
+        &self,
+        policy: &Restriction,
+        is_written: bool,
+        stored: &[RetainedMatch],
+        lost: Vec<LostMatch>,
+        context: WriteContext<'_>,
+        decision: &mut Decision,
+    ) -> Vec<RetainedMatch> {
+        let lacks_target = !self.after.missing_targets(policy).is_empty();
+        let is_confirmed =
+            (context.is_confirmed)(&policy.resource) || self.has_new_confirmation(policy.key());
+        let is_edited = self
+            .before
+            .policies
+            .get(policy.key())
+            .is_some_and(|old| old.resource.spec != policy.resource.spec);
+        let is_released =
+            is_written && is_confirmed || is_edited && !lacks_target || policy.checks.is_empty();
+        let mut candidates = stored.to_vec();
+        candidates.retain(|own| {
+            let is_current = own.closed_on.is_some() || context.now < own.since + UNSERVED_SECONDS;
+            !is_released && (lacks_target || is_current && !own.awaits_target)
+        });
+        let kept = candidates.len();
+        for LostMatch {
+            requests,
+            awaits_target,
+            ..
+        } in lost
+        {
+            candidates.push(RetainedMatch {
+                requests,
+                closed_on: None,
+                since: context.now,
+                awaits_target,
+            });
+        }
+
+        let (mut retained, mut seen, mut unserved) = (Vec::new(), BTreeSet::new(), 0);
+        for (position, mut own) in candidates.into_iter().enumerate() {
+            if !seen.insert(serde_json::to_string(&own.requests).unwrap_or_default()) {
+                continue;
+            }
+            match self.served(&own.requests, policy) {
+                Ok(Served::WithPolicy) => continue,
+                Ok(Served::NotAll) => {
+                    unserved += 1;
+                    if unserved > MAX_UNSERVED || is_confirmed && position >= kept {
+                        continue;
+                    }
+                    if own.closed_on.take().is_some() {
+                        own.since = context.now;
+                    }
+                }
+                Ok(Served::Weaker {
+                    gateway,
+                    by,
+                    requests,
+                }) => {
+                    if own.closed_on.replace(gateway.clone()).is_none() {
+                        if !own.awaits_target || position < kept {
+                            decision.losses.insert(Loss::new(
+                                LossCause::Fallthrough,
+                                policy,
+                                &requests,
+                                by,
+                            ));
+                        }
+                        if is_confirmed {
+                            continue;
+                        }
+                    }
+                }
+                Err(TooComplex) => {
+                    decision.is_incomplete = true;
+                    // Closing all that was not compared would let one costly route stop its whole gateway.
+                    if lacks_target && !is_confirmed {
+                        let listener = self.after.listener_for(
+                            &Arc::new(own.requests.port.clone()),
+                            &own.requests.hostname,
+                        );
+                        own.closed_on = listener.map(|own| own.gateway.clone());
+                    } else if position >= kept {
+                        continue;
+                    }
+                }
+            }
+            retained.push(own);
+        }
+        retained
+    }
+
+    fn served(&self, requests: &Requests, policy: &Restriction) -> Result<Served<'a>, TooComplex> {
+        // The global control plane has decided on what involves only its own resources.
+        let is_decided = |is_global: bool| is_global && policy.meta.is_global;
+        if requests.kind == MatchKind::Listener {
+            let listener = self
+                .after
+                .listener_for(&Arc::new(requests.port.clone()), &requests.hostname);
+            return Ok(
+                match listener.filter(|own| own.hostname == requests.hostname) {
+                    None => Served::NotAll,
+                    Some(own)
+                        if has_policy(self.after, own, policy) || is_decided(own.is_global) =>
+                    {
+                        Served::WithPolicy
+                    }
+                    Some(own) => Served::Weaker {
+                        gateway: &own.gateway,
+                        by: &own.owner,
+                        requests: Box::new(requests.clone()),
+                    },
+                },
+            );
+        }
+        for other in self.overlapping(self.after, requests, true)? {
+            if !other.rule.is_redirect
+                && !is_decided(other.rule.is_global)
+                && compare_specificity(&other.requests, requests).is_ge()
+                && covers(&other.listener.hostname, &requests.hostname)
+                && (requests.kind != MatchKind::MeshGatewayRoute
+                    || requests.hostname != "*"
+                    || other.requests.hostname == "*")
+                && !self
+                    .restrictions(self.after, other)?
+                    .iter()
+                    .any(|own| own.is_like(policy))
+                && let Some(shared) = self.taken(requests, None, other)?
+            {
+                return Ok(Served::Weaker {
+                    gateway: &other.listener.gateway,
+                    by: &other.rule.route,
+                    requests: Box::new(shared),
+                });
+            }
+        }
+        // Any other route of such a listener would have the policy too, unless its owner exempts that.
+        let listener = self
+            .after
+            .listener_for(&Arc::new(requests.port.clone()), &requests.hostname);
+        if listener.is_some_and(|own| has_policy(self.after, own, policy))
+            || self.is_covered(requests, policy)?
+        {
+            Ok(Served::WithPolicy)
+        } else {
+            Ok(Served::NotAll)
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Reads the routes of Gateway API. An invalid match is left out, so its requests count as lost.
+
+use std::sync::Arc;
+
+use torii_resource::edge::{self, MatchKind};
+use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, matches};
+use torii_resource::tags::Tags;
+use torii_resource::{JsonKind as _, ResourceKey};
+
+use super::{ANY, Attachment, Route, Rule, TieBreak};
+use crate::index::ProtectionIndex;
+use crate::listener::{Listener, Selection};
+
+impl Route {
+    pub(super) fn read_gateway_api(&mut self, meta: &SourceMeta, index: &ProtectionIndex) {
+        let (spec, mut rules) = (&self.resource.spec, Vec::new());
+        let (parents, hostnames) = match meta.key.kind.as_str() {
+            "HTTPRoute" => {
+                let route = api::HTTPRoute::decode(spec).unwrap_or_default();
+                for own in route
+                    .rules
+                    .unwrap_or_else(|| vec![api::HttpRule::default()])
+                {
+                    let valid = or_any(own.matches).filter_map(|spec| matches::http(0, &spec).ok());
+                    let matchers = valid.map(|found| (MatchKind::HttpRoute, found.matcher));
+                    rules.push((rule(meta, own.name, &own.filters), Vec::from_iter(matchers)));
+                }
+                (route.parent_refs, route.hostnames)
+            }
+            "GRPCRoute" => {
+                let route = api::GRPCRoute::decode(spec).unwrap_or_default();
+                for own in route.rules {
+                    let valid = or_any(own.matches).filter_map(|spec| matches::grpc(0, &spec).ok());
+                    let matchers = valid.map(|found| {
+                        let (service, method) = found.grpc_lengths;
+                        (MatchKind::GrpcRoute(service, method), found.matcher)
+                    });
+                    rules.push((rule(meta, own.name, &own.filters), Vec::from_iter(matchers)));
+                }
+                (route.parent_refs, route.hostnames)
+            }
+            kind => {
+                // A TCPRoute has the same fields, except for the hostnames.
+                let route = api::TLSRoute::decode(spec).unwrap_or_default();
+                let kind = if kind == "TLSRoute" {
+                    MatchKind::ServerName
+                } else {
+                    MatchKind::Connections
+                };
+                let name = route.rules.into_iter().next().and_then(|own| own.name);
+                rules.push((rule(meta, name, &[]), vec![(kind, ANY)]));
+                (route.parent_refs, route.hostnames)
+            }
+        };
+        let mut listeners: Vec<(&Arc<Listener>, Tags)> = Vec::new();
+        for reference in &parents {
+            if let Some((kind, name)) = reference.target(&meta.name.namespace) {
+                self.parents
+                    .push(ResourceKey::new(kind, "", &name.resource_name()));
+            }
+            for listener in index
+                .parent(reference, meta)
+                .into_iter()
+                .flat_map(|own| &own.listeners)
+            {
+                if attaches(meta, reference, listener, index)
+                    && !listeners.iter().any(|(own, _)| Arc::ptr_eq(own, listener))
+                {
+                    listeners.push((listener, Tags::default()));
+                }
+            }
+        }
+        let attachment = Attachment {
+            listeners: &listeners,
+            hostnames: &hostnames,
+        };
+        for (rule, matchers) in rules {
+            self.add_rule(rule, &matchers, &attachment);
+        }
+    }
+}
+
+/// No matches means one that every request meets.
+fn or_any<T: Default>(mut specs: Vec<T>) -> impl Iterator<Item = T> {
+    if specs.is_empty() {
+        specs.push(T::default());
+    }
+    specs.into_iter()
+}
+
+fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rule {
+    let policies = filters.iter().filter_map(|filter| {
+        let reference = filter
+            .extension_ref
+            .as_ref()
+            .filter(|own| own.group == api::EDGE_GROUP)?;
+        let mut name = NamespacedName::new(&meta.name.namespace, &reference.name).resource_name();
+        if meta.is_global {
+            name = api::copy_name(&name);
+        }
+        Some(ResourceKey::new(
+            edge::policy_kind(reference.kind.as_deref()?)?,
+            "",
+            &name,
+        ))
+    });
+    Rule {
+        namespace: Some(meta.name.namespace.clone()),
+        name,
+        filters: policies.collect(),
+        is_redirect: filters.iter().any(|own| own.r#type == "RequestRedirect"),
+        ..Rule::new(
+            meta,
+            TieBreak::GatewayApi(meta.created, meta.name.to_string()),
+        )
+    }
+}
+
+fn attaches(
+    route: &SourceMeta,
+    reference: &api::ParentRef,
+    listener: &Listener,
+    index: &ProtectionIndex,
+) -> bool {
+    let Selection::GatewayApi {
+        name,
+        namespace,
+        allowed,
+    } = &listener.selection
+    else {
+        return false;
+    };
+    let kind = route.key.kind.as_str();
+    let has_protocol = match kind {
+        "TCPRoute" => listener.port.protocol == "TCP",
+        "TLSRoute" => listener.port.protocol == "TLS",
+        _ => listener.is_http(),
+    };
+    has_protocol
+        && reference
+            .section_name
+            .as_ref()
+            .is_none_or(|own| own == name)
+        && reference.port.is_none_or(|own| own == listener.port.number)
+        && (allowed.kinds.is_empty() || allowed.kinds.iter().any(|own| own.kind == kind))
+        && index.selects(allowed.namespaces.as_ref(), "Same", namespace, route)
+}

@@ -1,0 +1,185 @@
+//! Finds the matches that serve some requests, within a limit on the work for one write.
+
+use std::cell::Cell;
+
+use torii_resource::edge::Requests;
+use torii_resource::gateway_api::acceptance::intersection;
+use torii_resource::hostname::covers;
+use torii_resource::http_match::{HttpMatch, PathMatch};
+
+use crate::index::ProtectionIndex;
+use crate::overlap::{common_segments, has_path, implies_conditions, may_overlap};
+use crate::policy::Restriction;
+use crate::route::{RouteMatch, compare_specificity};
+
+/// The comparisons that a write may cost, and those that each affected match adds.
+const BASE_STEPS: usize = 1_000_000;
+const STEPS_PER_MATCH: usize = 200;
+
+/// The search has used up its steps.
+#[derive(Debug)]
+pub(crate) struct TooComplex;
+
+/// The resources before and after a change.
+pub(crate) struct Search<'a> {
+    pub(crate) before: &'a ProtectionIndex,
+    pub(crate) after: &'a ProtectionIndex,
+    steps_left: Cell<usize>,
+}
+
+impl<'a> Search<'a> {
+    pub(crate) fn new(
+        before: &'a ProtectionIndex,
+        after: &'a ProtectionIndex,
+        matches: usize,
+    ) -> Self {
+        Self {
+            before,
+            after,
+            steps_left: Cell::new(BASE_STEPS + matches * STEPS_PER_MATCH),
+        }
+    }
+
+    fn spend(&self, steps: usize) -> Result<(), TooComplex> {
+        self.steps_left
+            .set(self.steps_left.get().saturating_sub(steps));
+        if self.steps_left.get() == 0 {
+            Err(TooComplex)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the matches that may share a request with `requests`. See [`ProtectionIndex::near`].
+    pub(crate) fn overlapping(
+        &self,
+        index: &'a ProtectionIndex,
+        requests: &Requests,
+        has_narrower_hosts: bool,
+    ) -> Result<Vec<&'a RouteMatch>, TooComplex> {
+        self.spend(1)?;
+        let mut near = index.near(requests, has_narrower_hosts);
+        self.spend(near.len())?;
+        near.retain(|own| may_overlap(&own.requests.matcher, &requests.matcher));
+        Ok(near)
+    }
+
+    /// Returns the restrictions of a match, with those of the rules that it is merged with.
+    pub(crate) fn restrictions(
+        &self,
+        index: &'a ProtectionIndex,
+        own: &RouteMatch,
+    ) -> Result<Vec<&'a Restriction>, TooComplex> {
+        let mut all = index.restrictions(own);
+        if !own.rule.merged_by.is_empty() {
+            for other in self.overlapping(index, &own.requests, false)? {
+                if other.rule.route != own.rule.route && is_merged(own, other) {
+                    all.extend(index.restrictions(other));
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the part of `requests` that `now` serves after the change, and that `earlier` served before it.
+    pub(crate) fn taken(
+        &self,
+        requests: &Requests,
+        earlier: Option<&RouteMatch>,
+        now: &RouteMatch,
+    ) -> Result<Option<Requests>, TooComplex> {
+        let Some(hostname) = intersection(&requests.hostname, &now.requests.hostname) else {
+            return Ok(None);
+        };
+        let both = [&requests.matcher, &now.requests.matcher];
+        let mut shared = Requests {
+            hostname: hostname.clone(),
+            ..requests.clone()
+        };
+        if common_segments(&both[1].path).len() > common_segments(&both[0].path).len() {
+            shared.matcher = both[1].clone();
+        }
+        let mut proxy_tags = now.proxy_tags.clone();
+        for (key, value) in earlier.iter().flat_map(|own| &own.proxy_tags) {
+            if proxy_tags
+                .insert(key.clone(), value.clone())
+                .is_some_and(|own| own != *value && own != "*" && value != "*")
+            {
+                return Ok(None);
+            }
+        }
+        let mut taken = Vec::new();
+        for (index, own) in [(self.after, Some(now)), (self.before, earlier)] {
+            let Some(own) = own else { continue };
+            if !index.serves(own, hostname) {
+                return Ok(None);
+            }
+            for other in self.overlapping(index, &shared, false)? {
+                if other.precedes(own)
+                    && !is_merged(own, other)
+                    && implies_conditions(both, &other.requests.matcher)
+                    && other
+                        .proxy_tags
+                        .iter()
+                        .all(|(key, value)| proxy_tags.get(key) == Some(value))
+                    && index.serves(other, hostname)
+                {
+                    taken.push(&other.requests.matcher.path);
+                }
+            }
+        }
+        Ok(self.has_path(both, &taken)?.then_some(shared))
+    }
+
+    /// Returns whether a match got any request before the change.
+    pub(crate) fn served_before(&self, old: &RouteMatch) -> Result<bool, TooComplex> {
+        let unchanged = Search {
+            after: self.before,
+            steps_left: self.steps_left.clone(),
+            ..*self
+        };
+        let taken = unchanged.taken(&old.requests, None, old);
+        self.steps_left.set(unchanged.steps_left.get());
+        Ok(taken?.is_some())
+    }
+
+    /// Returns whether all of `requests` go to matches that have `policy`, or that are more specific.
+    pub(crate) fn is_covered(
+        &self,
+        requests: &Requests,
+        policy: &Restriction,
+    ) -> Result<bool, TooComplex> {
+        let (both, mut taken) = ([&requests.matcher; 2], Vec::new());
+        for other in self.overlapping(self.after, requests, false)? {
+            let has_policy = || {
+                self.after
+                    .restrictions(other)
+                    .iter()
+                    .any(|own| own.is_like(policy))
+            };
+            if covers(&other.requests.hostname, &requests.hostname)
+                && implies_conditions(both, &other.requests.matcher)
+                && self.after.serves(other, &requests.hostname)
+                && (compare_specificity(&other.requests, requests).is_lt() || has_policy())
+            {
+                taken.push(&other.requests.matcher.path);
+            }
+        }
+        Ok(!self.has_path(both, &taken)?)
+    }
+
+    fn has_path(&self, both: [&HttpMatch; 2], taken: &[&PathMatch]) -> Result<bool, TooComplex> {
+        let mut steps = 0;
+        let found = has_path(both.map(|own| &own.path), taken, &mut steps);
+        self.spend(steps)?;
+        Ok(found)
+    }
+}
+
+fn is_merged(own: &RouteMatch, other: &RouteMatch) -> bool {
+    !own.rule.merged_by.is_empty()
+        && own.rule.merged_by == other.rule.merged_by
+        && own.listener == other.listener
+        && own.requests.route_hostname == other.requests.route_hostname
+        && (other.proxy_tags.is_empty() || other.proxy_tags == own.proxy_tags)
+}

@@ -1,0 +1,251 @@
+//! Compares the decision on lost restrictions with what a zone then serves.
+
+#![expect(clippy::unwrap_used, reason = "tests and test helpers")]
+
+mod zone;
+
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use torii_protection::{Decision, LossCause};
+
+use zone::{APIS, Zone};
+
+fn with_admin(api: &'static str) -> Zone {
+    let mut zone = Zone::new(api);
+    assert_eq!(
+        causes(&zone.write("route app a.com /; route admin a.com /admin; policy staff admin")),
+        []
+    );
+    zone.expect("a.com/admin 403, a.com/ 200");
+    zone
+}
+
+fn causes(decision: &Decision) -> Vec<LossCause> {
+    assert!(!decision.is_incomplete);
+    decision.losses.iter().map(|own| own.cause).collect()
+}
+
+#[test]
+fn renamed_route_is_never_open_in_any_order() {
+    let steps = ["route new a.com /admin", "-route admin", "policy staff new"];
+    for api in APIS {
+        for order in [
+            [0, 1, 2],
+            [0, 2, 1],
+            [1, 0, 2],
+            [1, 2, 0],
+            [2, 0, 1],
+            [2, 1, 0],
+        ] {
+            for has_catch_all in [true, false] {
+                let mut zone = with_admin(api);
+                if !has_catch_all {
+                    zone.write("-route app");
+                }
+                for step in order {
+                    zone.write(steps[step]);
+                    zone.restart();
+                    assert_ne!(zone.status("a.com/admin/x"), 200, "{:#?}", zone.history);
+                }
+                zone.expect("a.com/admin 403");
+            }
+        }
+        assert_eq!(causes(&with_admin(api).write(&steps.join("; "))), []);
+    }
+}
+
+#[test]
+fn lost_match_is_closed_until_it_returns_or_its_policy_changes() {
+    for api in APIS {
+        for mistake in [
+            "-route admin",
+            "route admin a.com /admin/users",
+            "route admin b.com /admin",
+            "route admin a.com =/admin",
+            "-route admin; route new a.com /admin",
+        ] {
+            for (repair, status) in [
+                ("-route new; route admin a.com /admin", 403),
+                ("-policy staff", 200),
+                ("route other a.com /other; policy staff other", 200),
+            ] {
+                let mut zone = with_admin(api);
+                assert_eq!(causes(&zone.write(mistake)), [LossCause::Fallthrough]);
+                zone.now += 100_000;
+                assert_eq!(causes(&zone.write("route shop a.com /shop")), []);
+                zone.expect("a.com/admin/x 500, a.com/administrator 200, a.com/shop 200");
+                zone.write(repair);
+                zone.expect(&format!("a.com/admin/x {status}"));
+            }
+            let mut zone = with_admin(api);
+            zone.is_confirmed = true;
+            assert_eq!(zone.write(mistake).retained, []);
+        }
+    }
+}
+
+#[test]
+fn each_loss_has_its_cause() {
+    for api in APIS {
+        for (change, expected) in [
+            ("route open a.com /admin/login", &[LossCause::Takeover][..]),
+            ("route open a.com /admin/login; policy second open", &[]),
+            ("route copy a.com /admin", &[]),
+            ("-policy staff", &[LossCause::PolicyChange]),
+            ("-policy staff; -route admin", &[LossCause::PolicyChange]),
+            ("-policy staff; policy all edge app", &[]),
+            ("-route admin; -route app", &[]),
+        ] {
+            assert_eq!(
+                causes(&with_admin(api).write(change)),
+                expected,
+                "{api}: {change}"
+            );
+        }
+        // Kuma's prefixes come before its regular expressions.
+        let losses = causes(&with_admin(api).write("route admin a.com ~/admin(/.*)?"));
+        assert_eq!(losses.is_empty(), api == "HTTPRoute");
+    }
+}
+
+#[test]
+fn renamed_rule_or_listener_is_closed() {
+    let mut zone = with_admin("HTTPRoute");
+    zone.write("policy staff admin#main");
+    zone.write("route admin a.com /admin backoffice");
+    zone.expect("a.com/admin 500, a.com/ 200");
+    for api in APIS {
+        for changed in ["gateway web=*.com renamed=a.com", "gateway web=*.com"] {
+            let mut zone = Zone::new(api);
+            zone.write("gateway web=*.com private=a.com; route app * /; policy staff edge#private");
+            zone.write(changed);
+            zone.expect("a.com/ 500, A.com:80/ 500, b.com/ 200");
+            zone.write("gateway web=*.com private=a.com");
+            zone.expect("a.com/ 403, b.com/ 200");
+        }
+    }
+}
+
+#[test]
+fn exempt_route_does_not_get_requests_of_deleted_one() {
+    for api in APIS {
+        let mut zone = Zone::new(api);
+        zone.write("route app a.com /; route admin a.com /admin; policy all edge app");
+        zone.expect("a.com/ 200, a.com/admin 403");
+        zone.write("-route admin");
+        zone.expect("a.com/ 200, a.com/admin 500");
+    }
+}
+
+#[test]
+fn connections_do_not_fall_to_open_route() {
+    for (kind, listener, hostnames) in [
+        ("TCPRoute", "TCP", ""),
+        (
+            "TLSRoute",
+            "TLS, tls: {mode: Passthrough}",
+            "hostnames: [a.com],",
+        ),
+    ] {
+        let route = |name| {
+            format!(
+                "{{type: {kind}, name: {name}.ns, spec: {{parentRefs: [{{name: edge}}], {hostnames} rules: [{{backendRefs: [{{name: app, port: 80}}]}}]}}}}"
+            )
+        };
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!("{{type: Gateway, name: edge.ns, spec: {{gatewayClassName: torii, listeners: [{{name: a, port: 443, protocol: {listener}}}]}}}}"));
+        zone.write(&format!("{{type: AuthorizationPolicy, name: office.ns, spec: {{targetRefs: [{{kind: {kind}, name: old}}], sourceIPs: {{allow: [203.0.113.0/24]}}}}}}"));
+        zone.write(&route("old"));
+        zone.write(&route("new"));
+        zone.expect("https://a.com/ 200");
+        zone.write(&format!("-{}", route("old")));
+        zone.expect("https://a.com/ 0");
+    }
+}
+
+#[test]
+fn team_cannot_close_requests_that_it_never_had() {
+    let route = "{type: HTTPRoute, name: app.guest, spec: {parentRefs: [{name: edge, namespace: ns}], hostnames: [a.com], rules: [{backendRefs: [{name: app, port: 80}]}]}}";
+    for allowed in ["All", "Same"] {
+        let mut zone = with_admin("HTTPRoute");
+        zone.write(&format!("{{type: Gateway, name: edge.ns, spec: {{gatewayClassName: torii, listeners: [{{name: web, port: 80, protocol: HTTP, allowedRoutes: {{namespaces: {{from: {allowed}}}}}}}]}}}}"));
+        zone.write("{type: BodyLimitPolicy, name: app.guest, spec: {targetRefs: [{kind: HTTPRoute, name: app}], maxRequestSize: 1}}");
+        for change in [route, &format!("-{route}")] {
+            zone.write(change);
+            zone.expect("a.com/ 200");
+        }
+    }
+}
+
+/// `TORII_PROTECTION_SEEDS` sets the number of histories for each API.
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the test reads its settings from the environment"
+)]
+fn no_request_opens_or_closes_unreported() {
+    let seeds = std::env::var("TORII_PROTECTION_SEEDS").map_or(10, |text| text.parse().unwrap());
+    let urls = ["a.com", "b.com", "c.org"]
+        .map(|host| ["/", "/a", "/a/b", "/a/c", "/ab"].map(|path| format!("{host}{path}")))
+        .concat();
+    let (mut closed, mut failures) = (0, Vec::new());
+    for (api, seed) in APIS
+        .into_iter()
+        .flat_map(|api| (0..seeds).map(move |seed| (api, seed)))
+    {
+        let (mut zone, mut random) = (Zone::new(api), SmallRng::seed_from_u64(seed));
+        let mut pick = |choices: &'static str| {
+            *Vec::from_iter(choices.split('|'))
+                .choose(&mut random)
+                .unwrap()
+        };
+        zone.write(&format!(
+            "policy first one; policy second {}",
+            pick("two|edge#private|edge three")
+        ));
+        let mut before = Vec::from_iter(urls.iter().map(|url| zone.status(url)));
+        for _ in 0..12 {
+            let change = match pick("route|route|route|route|-route|gateway") {
+                "gateway" => format!(
+                    "gateway {}",
+                    pick(
+                        "web=*|web=* private=a.com|private=*|private=*.com web=*|private=* web=a.com"
+                    )
+                ),
+                verb => format!(
+                    "{verb} {} {} {}",
+                    pick("one|one|two|three|four"),
+                    pick("a.com|a.com|*.com|*"),
+                    pick("/|/|/a|/a|/a/b|=/a|~/a.*")
+                ),
+            };
+            let mut next = zone.clone();
+            let causes = causes(&next.write(&change));
+            let after = Vec::from_iter(urls.iter().map(|url| next.status(url)));
+            // A gateway's policy also refuses the requests that match no route.
+            zone.write("-policy first; -policy second");
+            for (index, url) in urls.iter().enumerate() {
+                let is_reported = match (before[index], after[index]) {
+                    (403 | 500, 200) => {
+                        causes.contains(&LossCause::Takeover) || zone.status(url) != 200
+                    }
+                    (200, 500) => !causes.is_empty(),
+                    _ => true,
+                };
+                if !is_reported {
+                    failures.push(format!(
+                        "{url}: {} -> {} after {:?}",
+                        before[index], after[index], next.history
+                    ));
+                    break;
+                }
+            }
+            closed += usize::from(after.contains(&500));
+            (zone, before) = (next, after);
+        }
+    }
+    failures.sort_by_key(String::len);
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(closed > 0);
+}
