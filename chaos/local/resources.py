@@ -113,7 +113,7 @@ class Site:
 
     def try_serve(self, *documents, gateway=None, flags=("--wait=60s",)):
         """Replaces everything that was applied before, in one revision. Returns the result of `torii apply`."""
-        arguments = ["apply", "-f", "-", "--owner=test", "--prune", *flags]
+        arguments = ["apply", "-f", "-", "--owner=test", "--prune", "--allow-unprotected", *flags]
         return self.deployment.run(*arguments, documents=[gateway or self.gateway(), *documents])
 
     def serve(self, *documents, **options):

@@ -48,6 +48,7 @@ pub(crate) mod top;
 pub(crate) mod translate;
 pub(crate) mod undo;
 pub(crate) mod uninstall;
+mod unprotected_arg;
 pub(crate) mod version;
 mod wait;
 pub(crate) mod zone;

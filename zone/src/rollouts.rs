@@ -163,7 +163,11 @@ impl RolloutRunner {
             };
             let mut run = found.map_or_else(new, |at| earlier.swap_remove(at));
             if run.batch.is_none() || run.attempt.rollout.documents != rollout.documents {
-                let batch = plan::preview(view, rollout.changes(view));
+                let batch = plan::preview(
+                    view,
+                    &self.proxies.planner.protection,
+                    rollout.changes(view),
+                );
                 let batch = batch.map_err(|problem| rollout.error = Some(problem.detail));
                 run.batch = batch.unwrap_or_default().map(Arc::new);
                 (run.compared_at, run.comparison) = (None, None);

@@ -542,6 +542,7 @@ impl Components {
             server_info,
         )
         .with_admission_hooks(Arc::new(LastKnownGood))
+        .with_protection(Arc::clone(&kds_client.queries.planner.protection))
         .with_key_users(Arc::new(kds_client.queries.clone()))
         .with_audit_log(self.audit_log.clone())
         .with_stop(shutdown.token())

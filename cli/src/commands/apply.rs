@@ -18,6 +18,7 @@ use super::batch_arg::BatchArgs;
 use super::manifests::Manifests;
 use super::rollout::flags::{EmergencyArg, RolloutArgs};
 use super::rollout::follow::require_completed;
+use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs, WaitResult};
 use super::{connect, diff};
 
@@ -65,6 +66,9 @@ pub(crate) struct SubmitArgs {
     #[command(flatten)]
     emergency: EmergencyArg,
 
+    #[command(flatten)]
+    unprotected: UnprotectedArg,
+
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub(super) output: OutputFormat,
@@ -103,7 +107,9 @@ impl SubmitArgs {
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let client = client.with_emergency(self.emergency.reason.clone());
+        let client = client
+            .with_unprotected(self.unprotected.choice())
+            .with_emergency(self.emergency.reason.clone());
         let wait = self.wait.prepare(&client).await;
         let (applied, mut rollout) = if let Some(parameters) = &staging {
             let started = batch.start_rollout(&client, manifests, parameters, terminal);

@@ -170,7 +170,11 @@ impl AuditFilter {
     fn matches(&self, record: &AuditRecord) -> bool {
         let actor = self.actor.as_deref().is_none_or(|actor| {
             let rest = record.by.strip_prefix(actor);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(" (emergency: "))
+            rest.is_some_and(|rest| {
+                rest.is_empty()
+                    || rest.starts_with(" (emergency: ")
+                    || rest.starts_with(" (allow-unprotected)")
+            })
         });
         let kind = self.kind.is_none() || record.affects(|changed| self.selects(changed));
         actor && kind && self.not_before.is_none_or(|from| record.time >= from)

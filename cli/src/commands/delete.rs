@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use torii_api::bulk_delete_exemption;
 use torii_api_types::status::ControlPlaneRole;
+use torii_resource::edge::{OnUnprotected, is_restriction};
 use torii_resource::format::ParseMode;
 use torii_resource::labels::{LabelSelector, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
@@ -19,6 +20,7 @@ use super::get::target::GetTarget;
 use super::manifests::Manifests;
 use super::resource_arg::{ResourceArg, ScopeArgs};
 use super::rollout::flags::EmergencyArg;
+use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, kind_arg};
 
@@ -76,6 +78,9 @@ pub(crate) struct Delete {
     emergency: EmergencyArg,
 
     #[command(flatten)]
+    unprotected: UnprotectedArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
@@ -115,6 +120,14 @@ impl Delete {
                 error::warn(&warning, terminal);
             }
         }
+        let mut choice = self.unprotected.choice();
+        // A route goes before its policy, and its requests must not fall to another in between.
+        if choice == OnUnprotected::Refuse
+            && keys.iter().any(|key| is_restriction(key.kind.as_str()))
+        {
+            choice = OnUnprotected::Close;
+        }
+        let client = client.with_unprotected(choice);
         let wait = self.wait.prepare(&client).await;
         let mut revision = None;
         let mut missing = Vec::new();

@@ -17,6 +17,7 @@ use torii_client::{BatchResponse, DocumentOutcome};
 use super::batch_arg::BatchArgs;
 use super::connect;
 use super::edit::{as_written, strip_generated_fields};
+use super::unprotected_arg::UnprotectedArg;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,6 +50,9 @@ pub(crate) struct ShowDiff {
     #[command(flatten)]
     batch: BatchArgs,
 
+    #[command(flatten)]
+    unprotected: UnprotectedArg,
+
     /// Show the changes in this revision, or in a range that excludes its start, e.g. 12..20
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["files", "more", "owner", "prune", "take_over"])]
     revision: Option<String>,
@@ -69,7 +73,8 @@ impl ShowDiff {
             (changes, "no changes to resources that you can read")
         } else {
             let manifests = self.batch.read(terminal)?;
-            let client = connect(&self.connection, terminal)?;
+            let client =
+                connect(&self.connection, terminal)?.with_unprotected(self.unprotected.choice());
             let preview = self.batch.send(&client, &manifests, true, terminal).await?;
             (preview, "no changes")
         };

@@ -19,6 +19,7 @@ use torii_client::context::ConnectionFlags;
 use super::kind_arg::read_failure;
 use super::resource_arg::{ResourceArg, ScopeArgs};
 use super::rollout::flags::EmergencyArg;
+use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, kind_arg};
 
@@ -48,6 +49,9 @@ pub(crate) struct Edit {
     emergency: EmergencyArg,
 
     #[command(flatten)]
+    unprotected: UnprotectedArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
@@ -55,7 +59,9 @@ impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let (kind, key) = self.resource.find(&self.scope)?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
-        let client = connect(&self.connection, terminal)?.with_emergency(self.emergency.reason);
+        let client = connect(&self.connection, terminal)?
+            .with_unprotected(self.unprotected.choice())
+            .with_emergency(self.emergency.reason);
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
         let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;
         let before = to_yaml(&as_written(strip_generated_fields(resource)))?;

@@ -112,7 +112,7 @@ impl Manifests {
                         text,
                         index,
                         location,
-                        reason,
+                        reason: reason.to_string(),
                     });
                 }
                 ParsedDocument::Invalid(error) => errors.push(error.to_string()),

@@ -12,12 +12,14 @@ use serde::Serialize;
 use torii_api_types::plan::{PlanEffects, PlanParameters, SampledRoute};
 use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
+use torii_resource::edge::OnUnprotected;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document, serialize_document};
 
 use super::batch_arg::BatchArgs;
 use super::test::file::RouteTest;
+use super::unprotected_arg::UnprotectedArg;
 use super::{connect, diff};
 use report::Report;
 
@@ -38,7 +40,7 @@ Exit codes:
   0  no sampled request that was served would fail, and every zone answered
   1  a document would be rejected, or the control plane is unreachable
   2  the command line is invalid, or the files have no resources
-  3  a request that was served would fail, or a zone is unknown
+  3  a request that was served would fail, one would lose a restriction as a side effect, or a zone is unknown
   4  with --detailed-exit-code: the files change something else";
 
 /// Output format of a plan.
@@ -91,6 +93,9 @@ struct ExitArgs {
     #[arg(long)]
     allow_breaking: bool,
 
+    #[command(flatten)]
+    unprotected: UnprotectedArg,
+
     /// Do not exit with 3 if a zone is unknown, as a Kuma zone always is
     #[arg(long)]
     allow_unknown_zones: bool,
@@ -104,7 +109,12 @@ impl ExitArgs {
     fn exit(&self, resources: &BatchResponse, effects: &PlanEffects) -> Exit {
         let is_breaking = effects.replay.as_ref().is_some_and(|own| own.breaking > 0);
         let has_unknown_zone = effects.unknown.iter().any(|own| own.proxy.is_empty());
-        if is_breaking && !self.allow_breaking || has_unknown_zone && !self.allow_unknown_zones {
+        let is_refused = !effects.unprotected.side_effects.is_empty()
+            && self.unprotected.choice() == OnUnprotected::Refuse;
+        if is_refused
+            || is_breaking && !self.allow_breaking
+            || has_unknown_zone && !self.allow_unknown_zones
+        {
             Exit::NotServed
         } else if self.detailed_exit_code && !resources.outcomes.is_empty() {
             Exit::Code(4)
@@ -124,6 +134,7 @@ impl ShowPlan {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests = self.batch.read(terminal)?;
         let client = connect(&self.connection, terminal)?;
+        let client = client.with_unprotected(self.exit.unprotected.choice());
         let parameters = PlanParameters {
             replay: !self.no_replay,
             tests: self.save_tests.is_some(),

@@ -7,6 +7,7 @@ use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 
 use super::rollout::flags::EmergencyArg;
+use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{apply, connect, diff};
 
@@ -39,12 +40,17 @@ pub(crate) struct Undo {
     emergency: EmergencyArg,
 
     #[command(flatten)]
+    unprotected: UnprotectedArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let client = connect(&self.connection, terminal)?.with_emergency(self.emergency.reason);
+        let client = connect(&self.connection, terminal)?
+            .with_unprotected(self.unprotected.choice())
+            .with_emergency(self.emergency.reason);
         let wait = self.wait.prepare(&client).await;
         let applied = client.undo(&self.revision, self.dry_run).await?;
         for warning in &applied.warnings {

@@ -181,4 +181,8 @@ pub struct WriteHeaders {
     /// audit log records it.
     #[param(rename = "Torii-Emergency", nullable = false)]
     pub emergency: Option<String>,
+    /// What to do if requests would lose a restriction as a side effect: `refuse` the write (the default),
+    /// `close` those requests, or `allow` it. The audit log records the choice.
+    #[param(rename = "Torii-Unprotected", nullable = false)]
+    pub unprotected: Option<String>,
 }

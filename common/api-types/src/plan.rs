@@ -47,6 +47,9 @@ pub struct PlanEffects {
     pub zones: Vec<String>,
     /// The gateways whose Envoy configuration changes.
     pub gateways: Vec<GatewayEffect>,
+    /// The restrictions that requests lose.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unprotected: RemovedRestrictions,
     /// The errors and warnings that the change adds.
     pub problems: Vec<ReportedProblem>,
     /// How the requests to those gateways change. Absent unless requested.
@@ -79,6 +82,16 @@ impl PlanEffects {
         add_new(&mut self.notes, other.notes);
         self.tests.extend(other.tests);
     }
+}
+
+/// What a change removes from requests. Each line completes the words "the change".
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RemovedRestrictions {
+    /// What it removes by changing or deleting a policy.
+    pub deliberate: Vec<String>,
+    /// The rest. A write is refused for these, unless it has the header `Torii-Unprotected: allow`.
+    pub side_effects: Vec<String>,
 }
 
 /// How the Envoy configuration of a gateway changes.

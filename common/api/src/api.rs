@@ -17,6 +17,7 @@ use torii_store::{Change, Store, View};
 use crate::authn::authz::AccessPolicyCache;
 use crate::login::OidcProviders;
 use crate::resources::projected_state::ProjectedState;
+use crate::resources::protection::Protection;
 use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
 use crate::tokens::key_usage::SigningKeyUsers;
@@ -140,6 +141,8 @@ pub struct Api {
     pub keys: TokenKeys,
     /// `None` if there are no zones to ask.
     pub(crate) planner: Option<crate::Planner>,
+    /// Decides which requests a write to `store` would open.
+    pub(crate) protection: Arc<Protection>,
     /// The roles and bindings in `store`.
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
@@ -174,6 +177,7 @@ impl Api {
     pub fn new(store: Store, mode: Mode, keys: TokenKeys, server_info: ServerInfo) -> Self {
         Self {
             planner: None,
+            protection: Arc::new(Protection::new(mode.clone())),
             access: Arc::new(AccessPolicyCache::new(&store)),
             store,
             mode: Arc::new(mode),
@@ -190,6 +194,13 @@ impl Api {
             audit_log: AuditLog::default(),
             watch_cache: Arc::default(),
         }
+    }
+
+    /// Shares the index of restrictions with another writer of the store.
+    #[must_use]
+    pub fn with_protection(mut self, protection: Arc<Protection>) -> Self {
+        self.protection = protection;
+        self
     }
 
     /// Sets who finds the effects of plans and dry runs.

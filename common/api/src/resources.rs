@@ -18,6 +18,7 @@ pub(crate) mod plan;
 pub(crate) mod precondition;
 pub(crate) mod probe_warning;
 pub(crate) mod projected_state;
+pub mod protection;
 pub(crate) mod read;
 pub(crate) mod redact;
 pub(crate) mod service_status;

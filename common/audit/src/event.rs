@@ -9,6 +9,7 @@ use serde::Serialize;
 use torii_auth::{Identity, Principal};
 use torii_resource::Outcome;
 use torii_resource::ResourceKey;
+use torii_resource::edge::OnUnprotected;
 use torii_resource::redact::MASK;
 
 /// Maximum number of characters of a text that a client can influence.
@@ -98,6 +99,9 @@ pub struct Caller {
     /// events are limited for each actor.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub emergency: Option<String>,
+    /// What the caller chose for requests that would lose a restriction, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unprotected: Option<OnUnprotected>,
 }
 
 impl From<&Identity> for Caller {
@@ -112,6 +116,7 @@ impl From<&Identity> for Caller {
             groups,
             token_id: None,
             emergency: None,
+            unprotected: None,
         }
     }
 }
@@ -121,6 +126,8 @@ impl From<&Principal> for Caller {
         Self {
             token_id: principal.token_id().map(str::to_owned),
             emergency: principal.emergency().map(str::to_owned),
+            unprotected: Some(principal.on_unprotected())
+                .filter(|own| *own != OnUnprotected::Refuse),
             ..principal.identity().into()
         }
     }

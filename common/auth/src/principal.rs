@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use torii_resource::edge::OnUnprotected;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::CompactMap;
@@ -37,6 +38,7 @@ pub struct Principal {
     credential: Option<Arc<Credential>>,
     /// The reason that the caller gives for skipping a required rollout.
     emergency: Option<Arc<str>>,
+    on_unprotected: OnUnprotected,
 }
 
 /// The parts of a verified token that are needed to revalidate it.
@@ -204,6 +206,7 @@ impl Principal {
             },
             credential: None,
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
         })
     }
 
@@ -221,6 +224,7 @@ impl Principal {
             identity: Identity::user(name.to_owned(), groups.to_vec()),
             credential: None,
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
         })
     }
 
@@ -238,11 +242,26 @@ impl Principal {
         self.emergency.as_deref()
     }
 
+    /// Sets what the caller's writes do if requests would lose a restriction.
+    #[must_use]
+    pub fn with_unprotected(self, on_unprotected: OnUnprotected) -> Self {
+        Self {
+            on_unprotected,
+            ..self
+        }
+    }
+
+    /// Returns what the caller's writes do if requests would lose a restriction.
+    pub const fn on_unprotected(&self) -> OnUnprotected {
+        self.on_unprotected
+    }
+
     fn with_credential(identity: Identity, credential: Credential) -> Self {
         Self {
             identity,
             credential: Some(Arc::new(credential)),
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
         }
     }
 
@@ -425,6 +444,7 @@ impl DataplaneToken {
             identity,
             credential: Some(Arc::clone(&self.credential)),
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
         })
     }
 }
@@ -473,6 +493,7 @@ impl ZoneProxyToken {
             identity,
             credential: Some(Arc::clone(&self.credential)),
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
         })
     }
 }

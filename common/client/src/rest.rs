@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use http::{HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use torii_api_types::rollout::EMERGENCY_HEADER;
+use torii_resource::edge::OnUnprotected;
 
 use crate::context::{ControlPlaneTarget, RedactedString};
 use crate::sanitize;
@@ -42,6 +43,7 @@ pub struct RestClient {
     skip_replica_wait: bool,
     /// Why writes skip a required rollout.
     emergency: Option<HeaderValue>,
+    on_unprotected: OnUnprotected,
     trust_bundle_updater: Option<TrustBundleUpdater>,
 }
 
@@ -104,6 +106,7 @@ impl RestClient {
             report_slow: false,
             skip_replica_wait: false,
             emergency: None,
+            on_unprotected: OnUnprotected::Refuse,
             trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
         })
     }
@@ -135,6 +138,13 @@ impl RestClient {
     #[must_use]
     pub fn without_replica_wait(mut self) -> Self {
         self.skip_replica_wait = true;
+        self
+    }
+
+    /// Sets what writes do if requests would lose a restriction as a side effect.
+    #[must_use]
+    pub fn with_unprotected(mut self, choice: OnUnprotected) -> Self {
+        self.on_unprotected = choice;
         self
     }
 
@@ -239,6 +249,10 @@ impl RestClient {
         if self.skip_replica_wait {
             let preference = HeaderValue::from_static("wait=0");
             request.headers.insert("prefer", preference);
+        }
+        if self.on_unprotected != OnUnprotected::Refuse {
+            let choice = HeaderValue::from_static(self.on_unprotected.as_str());
+            request.headers.insert(OnUnprotected::HEADER, choice);
         }
         if let Some(reason) = &self.emergency {
             request.headers.insert(EMERGENCY_HEADER, reason.clone());

@@ -1,7 +1,7 @@
 //! The pages. Names are query parameters, because they can contain any character.
 
+mod confirmation;
 mod editor;
-mod emergency;
 mod envoy_admin;
 mod examples;
 mod explain;

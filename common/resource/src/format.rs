@@ -26,6 +26,7 @@ pub mod yaml;
 
 pub use document::{from_json, from_text, parse_documents, parse_values};
 pub use error::{DocumentLocation, FormatError, InvalidDocument};
+pub use non_resource::SkipReason;
 pub use parsed::{
     Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions,
 };

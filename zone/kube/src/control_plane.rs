@@ -23,6 +23,7 @@ use torii_client::context::ControlPlaneTarget;
 use torii_client::{
     ApplyOptions, ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient,
 };
+use torii_resource::edge::OnUnprotected;
 use torii_resource::meta::label;
 use torii_resource::{Descriptor, ResourceKey};
 
@@ -73,6 +74,8 @@ pub(crate) struct ControlPlaneClient {
 impl ControlPlaneClient {
     fn new(target: &ControlPlaneTarget, via: &ConnectVia) -> Result<Self, String> {
         let rest = RestClient::via(target, via).map_err(|error| error.summary())?;
+        // Kubernetes has stored the objects, so a refusal would reach nobody.
+        let rest = rest.with_unprotected(OnUnprotected::Close);
         // Controllers retry with their own backoff. Everything that they write also exists in
         // Kubernetes and would be written again, so they need not wait for a standby.
         let rest = rest

@@ -13,11 +13,12 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 
+use torii_api::resources::protection::Protection;
 use torii_api::resources::system_change;
 use torii_api::{PlanSource, Problem, ProposedChange};
 use torii_api_types::plan::{PlanEffects, PlanParameters};
 use torii_kds::scope::SyncOrigin;
-use torii_resource::Revision;
+use torii_resource::{Mode, Revision};
 use torii_runtime::{blocking_pool, clock};
 use torii_status_proto::status::v1::{PlanQuery, PlannedChange};
 use torii_store::{Batch, Change, Proposal, Store, View};
@@ -42,6 +43,8 @@ pub(crate) struct ZonePlanner {
     snapshots: SnapshotCache,
     traffic: TrafficCounters,
     permit: Arc<Semaphore>,
+    /// Shared with the writers of the store.
+    pub(crate) protection: Arc<Protection>,
 }
 
 impl ZonePlanner {
@@ -54,6 +57,7 @@ impl ZonePlanner {
     ) -> Self {
         Self {
             zone: zone.into(),
+            protection: Arc::new(Protection::new(Mode::Zone(zone.to_owned()))),
             store,
             engine,
             snapshots,
@@ -76,7 +80,11 @@ impl ZonePlanner {
         let changes = query.changes.into_iter();
         let changes = changes.filter_map(|change| import(&view, change).transpose());
         let changes = changes.collect::<Result<Vec<_>, _>>();
-        let batch = preview(&view, changes.map_err(Problem::bad_request)?)?;
+        let batch = preview(
+            &view,
+            &self.protection,
+            changes.map_err(Problem::bad_request)?,
+        )?;
         self.evaluate(&view, batch, parameters).await
     }
 
@@ -174,7 +182,12 @@ fn import(view: &View, change: PlannedChange) -> Result<Option<Change>, String> 
 }
 
 /// Returns the batch that the zone would store for these changes, or `None` if they change nothing.
-pub(crate) fn preview(view: &View, changes: Vec<Change>) -> Result<Option<Batch>, Problem> {
+pub(crate) fn preview(
+    view: &View,
+    protection: &Protection,
+    mut changes: Vec<Change>,
+) -> Result<Option<Batch>, Problem> {
+    changes.extend(protection.close(view, &changes));
     let proposal = Proposal {
         metadata: last_known_good::metadata_updates(view, &changes),
         changes,

@@ -8,6 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use tokio::sync::watch;
 
+use torii_api::resources::protection::Protection;
 use torii_api::resources::system_change;
 use torii_index::ProxyId;
 use torii_kds::digest::StoreCheck;
@@ -45,7 +46,7 @@ struct IngestPlan {
     stored_checkpoint: Option<Checkpoint>,
 }
 
-fn plan_ingest(view: &View, transaction: &Transaction) -> IngestPlan {
+fn plan_ingest(view: &View, transaction: &Transaction, protection: &Protection) -> IngestPlan {
     let mut changes: BTreeMap<ResourceKey, Change> = BTreeMap::new();
     let mut rejected = transaction.rejected.clone();
     let mut metadata = fence_metadata(&transaction.fence_state);
@@ -104,7 +105,9 @@ fn plan_ingest(view: &View, transaction: &Transaction) -> IngestPlan {
     let stored_checkpoint = (changes.is_empty() && metadata.len() == 1)
         .then(|| deferrable_from(view, &transaction.fence_state))
         .flatten();
-    let changes: Vec<Change> = changes.into_values().collect();
+    let mut changes: Vec<Change> = changes.into_values().collect();
+    // The global control plane does not know this zone's own routes. A large transaction is stored in parts.
+    changes.splice(..0, protection.close(view, &changes));
     metadata.extend(last_known_good::metadata_updates(view, &changes));
     IngestPlan {
         proposals: match stored_checkpoint {
@@ -268,7 +271,7 @@ pub(super) async fn persist(
 ) -> Result<(), String> {
     let started = Instant::now();
     let stored = kds.store.update("global control plane", |view| {
-        let plan = plan_ingest(view, &transaction);
+        let plan = plan_ingest(view, &transaction, &kds.queries.planner.protection);
         (plan.proposals, (plan.rejected, plan.stored_checkpoint))
     });
     let (revision, (rejected, stored_checkpoint)) =

@@ -41,9 +41,23 @@ impl PlanEffects {
         problems.chain(unknown).collect()
     }
 
-    /// Describes the new problems, the replay, and what the plan does not cover.
+    /// Describes the lost restrictions, the new problems, the replay, and what the plan does not cover.
     pub fn other_sections(&self) -> Vec<PlanSection> {
         let mut sections = Vec::new();
+        for (title, lines) in [
+            (
+                "Restrictions lost as a side effect, which needs --allow-unprotected",
+                &self.unprotected.side_effects,
+            ),
+            (
+                "Restrictions removed by a change of their policy",
+                &self.unprotected.deliberate,
+            ),
+        ] {
+            if !lines.is_empty() {
+                sections.push(section(title, lines.iter().cloned()));
+            }
+        }
         if !self.problems.is_empty() {
             let lines = describe_problems(&self.problems)
                 .map(|(severity, text)| format!("{severity}: {text}"));

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use torii_api_types::rollout::EMERGENCY_HEADER;
 use torii_auth::{Action, Identity, Permissions, Principal, TokenFamily};
 use torii_resource::ResourceKey;
+use torii_resource::edge::OnUnprotected;
 use torii_store::{AdminOperation, Outcome};
 
 use crate::api::Api;
@@ -174,8 +175,11 @@ impl FromRequest<Api> for AuthenticatedRequest {
             .revalidate(&api.keys.load(), Timestamp::now())
             .map_err(|error| token_rejection(error).response)?;
         let emergency = emergency(&parts.headers).map_err(IntoResponse::into_response)?;
-        let principal = principal.with_emergency(emergency);
-        if emergency.is_some() {
+        let unprotected = on_unprotected(&parts.headers).map_err(IntoResponse::into_response)?;
+        let principal = principal
+            .with_emergency(emergency)
+            .with_unprotected(unprotected);
+        if emergency.is_some() || unprotected != OnUnprotected::Refuse {
             torii_audit::note::caller(&principal);
         }
         Ok(Self {
@@ -203,6 +207,21 @@ fn emergency(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
         )));
     }
     Ok(Some(reason))
+}
+
+fn on_unprotected(headers: &HeaderMap) -> Result<OnUnprotected, Problem> {
+    let Some(value) = headers.get(OnUnprotected::HEADER) else {
+        return Ok(OnUnprotected::Refuse);
+    };
+    let mut known = [
+        OnUnprotected::Refuse,
+        OnUnprotected::Close,
+        OnUnprotected::Allow,
+    ]
+    .into_iter();
+    known.find(|own| value == own.as_str()).ok_or_else(|| {
+        Problem::bad_request("invalid header Torii-Unprotected: must be refuse, close or allow")
+    })
 }
 
 async fn read_body(body: Body) -> Result<Bytes, Problem> {

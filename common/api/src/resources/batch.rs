@@ -11,6 +11,7 @@ use axum::response::Response;
 use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::{DryRunParameter, OwnerParameters, WriteHeaders};
+use torii_protection::ROUTE_KINDS;
 use torii_resource::format::ParsedDocument;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::labels::OWNER;
@@ -24,6 +25,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
+use crate::resources::protection::require_confirmation;
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
 use crate::resources::{edge_policies, gateway_warnings};
@@ -53,6 +55,7 @@ const TITLE: &str = "Could not process the resources";
 )]
 pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
     let batch = parse(&request).await?;
+    require_confirmation(&request.principal, &batch.skipped_restrictions)?;
     Ok(execute(&request, batch).await?)
 }
 
@@ -84,6 +87,9 @@ pub(crate) async fn execute(
         let owner = batch.owner.as_ref();
         match write::admit(&request.api, &request.principal, &batch.intents, owner).await {
             Ok(admitted) => {
+                if batch.violations.is_empty() {
+                    require_confirmation(&request.principal, &admitted.removed.side_effects)?;
+                }
                 let results = admitted.results();
                 let outcomes = results.iter().map(|result| (&result.key, result.outcome));
                 batch.add_outcomes(request, &before, outcomes);
@@ -266,6 +272,8 @@ pub(crate) struct ParsedBatch {
     document_count: usize,
     /// Number of documents that failed to parse.
     invalid_count: usize,
+    /// The security policies of other products, if the batch also has a route.
+    skipped_restrictions: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -279,6 +287,7 @@ impl ParsedBatch {
             intents,
             violations: Vec::new(),
             invalid_count: 0,
+            skipped_restrictions: Vec::new(),
             warnings: Vec::new(),
         }
     }
@@ -287,7 +296,7 @@ impl ParsedBatch {
         let document_count = entries.len();
         let (mut intents, mut indexes) = (Vec::new(), Vec::new());
         let (mut parameters, mut invalid_count) = (Vec::new(), 0);
-        let mut warnings = Vec::new();
+        let (mut warnings, mut skipped_restrictions) = (Vec::new(), Vec::new());
         for (index, entry) in entries.into_iter().enumerate() {
             match entry {
                 ParsedDocument::Resource(mut document) => {
@@ -310,6 +319,12 @@ impl ParsedBatch {
                 }
                 ParsedDocument::Skipped(location, reason) => {
                     warnings.push(format!("{}: skipped: {reason}", location.resource));
+                    if reason.is_restriction && skipped_restrictions.len() < MAX_LISTED {
+                        skipped_restrictions.push(format!(
+                            "serves its routes without {}, which Torii does not enforce",
+                            location.resource
+                        ));
+                    }
                     if let Some(owner) = &mut owner {
                         owner.skipped.push(location);
                     }
@@ -330,6 +345,12 @@ impl ParsedBatch {
             }
         }
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        if !intents
+            .iter()
+            .any(|own| ROUTE_KINDS.contains(&own.key().kind.as_str()))
+        {
+            skipped_restrictions.clear();
+        }
         if let Some(owner) = &mut owner {
             // The resource of an invalid document would count as removed.
             owner.prune &= invalid_count == 0;
@@ -341,6 +362,7 @@ impl ParsedBatch {
             document_count,
             violations: parameters,
             invalid_count,
+            skipped_restrictions,
             warnings,
         }
     }

@@ -308,26 +308,5 @@ pub(crate) fn warnings(
             }
         }
     }
-    // A batch that both deletes and writes may be renaming a route.
-    let is_delete = |intent: &WriteIntent| matches!(intent.op, WriteOp::Delete(_));
-    if intents.iter().any(is_delete) && !intents.iter().all(is_delete) {
-        let is_written = |key: &ResourceKey| intents.iter().any(|intent| intent.key() == key);
-        for policy in EDGE_KINDS.iter().flat_map(|kind| view.list(kind)) {
-            for target in edge::targets(policy) {
-                if is_missing(&target)
-                    && view.get(&target.key).is_some()
-                    && !is_written(&policy.key)
-                    && permissions.can_read(policy)
-                {
-                    warnings.push(format!(
-                        "{}: {}: {} is deleted. If it was renamed, it is now served without this policy: correct the reference",
-                        policy.key,
-                        target.field(),
-                        target.key
-                    ));
-                }
-            }
-        }
-    }
     warnings
 }

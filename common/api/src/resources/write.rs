@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessPolicy, Principal};
+use torii_resource::edge::OnUnprotected;
 use torii_resource::kinds::{ExternalService, RateLimit, access_role};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, ParsedResource, Resource, ResourceKey, Revision, Stamp};
@@ -23,6 +25,7 @@ use crate::resources::edge_policies::{self, Author};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
+use crate::resources::protection::{self, Delivery};
 use crate::resources::system_change::split_into_proposals;
 use crate::rollouts::admission::Admission;
 use crate::rollouts::requirements::check_plain_write;
@@ -211,6 +214,7 @@ pub(crate) async fn commit_all(
         };
         let planned = plan_authorized(api, principal, &view, intents, owner).and_then(|mut own| {
             check_plain_write(api, &view, principal, &own.changes[..intents.len()])?;
+            protection::enforce(api, principal, &view, &mut own, Delivery::AtOnce)?;
             own.changes.extend(superseded(&view));
             Ok(own)
         });
@@ -286,9 +290,13 @@ pub(crate) async fn commit_planned<T>(
 
 /// Returns how the audit log names the caller.
 fn actor(principal: &Principal) -> String {
+    let mut actor = principal.identity().to_string();
+    if principal.on_unprotected() == OnUnprotected::Allow {
+        actor.push_str(" (allow-unprotected)");
+    }
     match principal.emergency() {
-        Some(reason) => format!("{} (emergency: {reason})", principal.identity()),
-        None => principal.identity().to_string(),
+        Some(reason) => format!("{actor} (emergency: {reason})"),
+        None => actor,
     }
 }
 
@@ -353,6 +361,7 @@ pub(crate) struct DryRunResult {
 pub(crate) struct AdmittedBatch {
     pub(crate) view: View,
     pub(crate) proposal: Proposal,
+    pub(crate) removed: RemovedRestrictions,
     /// Whether the caller may commit it, and not only read it.
     pub(crate) can_write: bool,
     /// Number of intents, including the pruned resources.
@@ -387,8 +396,9 @@ pub(crate) async fn admit(
         input.admission_hooks = &NoopAdmissionHooks;
         input.author = Author::Reader;
     }
-    let proposal = plan(input, intents).map_err(BatchError::Intents)?;
+    let mut proposal = plan(input, intents).map_err(BatchError::Intents)?;
     Ok(AdmittedBatch {
+        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
         requested: intents.len(),
         view,
         proposal,

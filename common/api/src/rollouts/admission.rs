@@ -20,6 +20,7 @@ use crate::authn::authz;
 use crate::resources::batch::put_intent;
 use crate::resources::owner_label::{BatchOwner, owner_of};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
+use crate::resources::protection::{self, Delivery};
 use crate::resources::write::{self, BatchError, DryRunResult, describe};
 use crate::server::problem::{Problem, title};
 
@@ -94,6 +95,7 @@ impl Admission<'_> {
         request.namespace.clone_into(&mut new.status.namespace);
         new.author.owner = request.owner.map(|own| own.name.as_str().to_owned());
         new.author.take_over = request.owner.is_some_and(|own| own.take_over);
+        new.author.on_unprotected = principal.on_unprotected();
         set_author(&mut new, principal);
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
 
@@ -217,8 +219,17 @@ impl Admission<'_> {
         let author = self.author(rollout)?;
         let intents = intents(self.view, &stored_documents(self.view, rollout)?);
         let owner = owner(rollout);
-        write::plan_authorized(self.api, &author, self.view, &intents, owner.as_ref())
-            .map_err(describe)
+        let planned =
+            write::plan_authorized(self.api, &author, self.view, &intents, owner.as_ref());
+        let mut proposal = planned.map_err(describe)?;
+        protection::enforce(
+            self.api,
+            &author,
+            self.view,
+            &mut proposal,
+            Delivery::Staged,
+        )?;
+        Ok(proposal)
     }
 
     /// Checks that a caller could make the change of a rollout.
@@ -278,11 +289,14 @@ impl Admission<'_> {
     pub(super) fn author(self, rollout: &Rollout) -> Result<Principal, Problem> {
         let (name, author) = (&rollout.status.author, &rollout.author);
         let keys = self.api.keys.load();
-        Principal::rollout_author(name, &author.groups, &author.token_id, &keys).ok_or_else(|| {
-            Problem::conflict(format!(
-                "the token with which user {name} started it is revoked"
-            ))
-        })
+        let principal = Principal::rollout_author(name, &author.groups, &author.token_id, &keys);
+        principal
+            .map(|own| own.with_unprotected(author.on_unprotected))
+            .ok_or_else(|| {
+                Problem::conflict(format!(
+                    "the token with which user {name} started it is revoked"
+                ))
+            })
     }
 
     fn admit(
@@ -292,7 +306,8 @@ impl Admission<'_> {
         owner: Option<&BatchOwner>,
     ) -> Result<AdmittedChange, BatchError> {
         let Self { api, view, now } = self;
-        let whole = write::plan_authorized(api, principal, view, intents, owner)?;
+        let mut whole = write::plan_authorized(api, principal, view, intents, owner)?;
+        protection::enforce(api, principal, view, &mut whole, Delivery::Staged)?;
         let requested = whole.changes.iter().take(intents.len()).cloned();
         let results = Vec::from_iter(requested.map(|own| write::dry_run_result(view, own)));
         let (mut secrets, mut errors) = (Vec::new(), Vec::new());

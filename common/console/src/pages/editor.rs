@@ -19,8 +19,9 @@ use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
 use torii_resource::{Document, Outcome, Resource, ResourceKey, Stamp};
 use torii_runtime::blocking_pool;
 
+use super::confirmation::{self, Confirmation};
+use super::examples;
 use super::resource::{below_kind, to_revision};
-use super::{emergency, examples};
 use crate::document::ResourceAddress;
 use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
@@ -38,8 +39,8 @@ pub(super) struct EditForm {
     /// The parameters of a rollout.
     strategy: String,
     expect: String,
-    /// Why the write skips a required rollout.
-    emergency: String,
+    #[serde(flatten)]
+    confirmation: Confirmation,
 }
 
 #[derive(Default, Deserialize, PartialEq, Eq)]
@@ -65,8 +66,8 @@ enum Feedback {
     Invalid(StatusCode, Vec<FieldError>),
     /// Another user's change, as a difference.
     Conflict(Markup),
-    /// A RolloutStrategy does not allow a plain write.
-    RolloutRequired(ConsoleError),
+    /// The write needs a [`Confirmation`].
+    Unconfirmed(ConsoleError),
     /// A dry run, and the plan if the user asked for it.
     Reviewed(AppliedBatch, Vec<PlanSection>),
 }
@@ -141,11 +142,8 @@ async fn process(
     }
     let error = if form.action == EditAction::Apply {
         let etag = (!is_new).then_some(&form.etag);
-        match apply(request, &document, etag, &form.emergency).await {
+        match apply(request, &document, etag, &form.confirmation).await {
             Ok(applied) => return Ok(applied),
-            Err(error) if emergency::is_required(&error) => {
-                return Err(Feedback::RolloutRequired(error));
-            }
             Err(error) => error,
         }
     } else {
@@ -169,6 +167,9 @@ async fn process(
             Err(error) => error,
         }
     };
+    if confirmation::is_required(&error) {
+        return Err(Feedback::Unconfirmed(error));
+    }
     if [StatusCode::PRECONDITION_FAILED, StatusCode::NOT_FOUND].contains(&error.status)
         && let Some(conflict) = conflict(request, address, form).await
     {
@@ -241,7 +242,7 @@ async fn review(
     form: &EditForm,
 ) -> Result<(AppliedBatch, Vec<PlanSection>), ConsoleError> {
     if form.action != EditAction::Plan {
-        let dry_run = Request::put("/torii/resources?dryRun=true");
+        let dry_run = confirmation::for_preview(Request::put("/torii/resources?dryRun=true"));
         return Ok((send_text(request, dry_run, form).await?, Vec::new()));
     }
     // Only admins may see samples of requests.
@@ -256,7 +257,7 @@ async fn stage(request: &PageRequest, form: &EditForm) -> Result<Redirect, Conso
     let expect = form.expect.replace(' ', "");
     let query = [("strategy", form.strategy.trim()), ("expect", &expect)];
     let post = Request::post(links::with_query("/torii/rollouts", &query));
-    let started: StartedRollout = send_text(request, post, form).await?;
+    let started: StartedRollout = send_text(request, form.confirmation.add_to(post), form).await?;
     Ok(Redirect::to(&match started.rollout {
         Some(rollout) => links::rollout(&rollout.name),
         None => links::revision(started.resources.revision.0),
@@ -268,7 +269,7 @@ async fn apply(
     request: &PageRequest,
     document: &Document,
     etag: Option<&String>,
-    reason: &str,
+    confirmation: &Confirmation,
 ) -> Result<Response, ConsoleError> {
     let parsed = &document.resource;
     let body = universal::to_json(&Resource {
@@ -287,7 +288,7 @@ async fn apply(
         Some(etag) => Request::put(target.path()).header(IF_MATCH, etag),
         None => Request::put(target.path()).header(IF_NONE_MATCH, "*"),
     };
-    let put = emergency::with_reason(put, reason);
+    let put = confirmation.add_to(put);
     let response = request
         .rest
         .send(put, body.map_err(ConsoleError::internal)?.to_string())
@@ -335,7 +336,7 @@ fn render(
 ) -> ConsolePage {
     let (status, errors) = match feedback {
         Feedback::Invalid(status, errors) => (*status, &errors[..]),
-        Feedback::Conflict(_) | Feedback::RolloutRequired(_) => (StatusCode::CONFLICT, &[][..]),
+        Feedback::Conflict(_) | Feedback::Unconfirmed(_) => (StatusCode::CONFLICT, &[][..]),
         Feedback::None | Feedback::Reviewed(..) => (StatusCode::OK, &[][..]),
     };
     let is_new = address.name.is_empty();
@@ -418,10 +419,10 @@ fn render_feedback(form: &EditForm, feedback: &Feedback) -> Markup {
                 }))
                 (differences)
             }
-            Feedback::RolloutRequired(error) => div #review {
-                (emergency::notice(error))
+            Feedback::Unconfirmed(error) => div #review {
+                (confirmation::notice(error))
                 (rollout_controls(form))
-                (emergency::controls("Apply without a rollout"))
+                (form.confirmation.controls(error, "Apply without a rollout"))
             },
             Feedback::Reviewed(batch, plan) => div #review {
                 @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (with_code(warning)) } })) }

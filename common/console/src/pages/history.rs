@@ -14,7 +14,7 @@ use torii_api_types::status::{PropagationStatus, ReportedZone, ServedState, Stat
 use torii_resource::audit::AuditRecord;
 use torii_resource::{Outcome, ResourceKey};
 
-use super::emergency;
+use super::confirmation::{self, Confirmation};
 use super::resource::to_revision;
 use crate::fleet::{self, StateLabel};
 use crate::links;
@@ -340,7 +340,7 @@ pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
     let preview = request
         .rest
         .call::<AppliedBatch>(
-            Request::post(format!("/torii/undo/{number}?dryRun=true")),
+            confirmation::for_preview(Request::post(format!("/torii/undo/{number}?dryRun=true"))),
             String::new(),
         )
         .await;
@@ -377,8 +377,8 @@ pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
 
 #[derive(Deserialize)]
 pub(super) struct UndoForm {
-    #[serde(default)]
-    emergency: String,
+    #[serde(flatten)]
+    confirmation: Confirmation,
 }
 
 pub(super) async fn undo(
@@ -386,10 +386,10 @@ pub(super) async fn undo(
     Form(form): Form<UndoForm>,
 ) -> Result<Response, ConsoleError> {
     let post = Request::post(format!("/torii/undo/{}", requested_revision(&request)?));
-    let post = emergency::with_reason(post, &form.emergency);
-    Ok(emergency::send_or_ask(
+    Ok(confirmation::send_or_ask(
         &request,
         post,
+        &form.confirmation,
         "Undo without a rollout",
         html! {},
         to_revision,

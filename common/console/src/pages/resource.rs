@@ -16,7 +16,7 @@ use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
 use torii_resource::{Access, ResourceKey, Scope, gateway_api};
 
-use super::emergency;
+use super::confirmation::{self, Confirmation};
 use super::resources::readable_kinds;
 use super::zone::proxy_table;
 use crate::document::ResourceAddress;
@@ -337,8 +337,8 @@ pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
 #[derive(Deserialize)]
 pub(super) struct DeleteForm {
     etag: String,
-    #[serde(default)]
-    emergency: String,
+    #[serde(flatten)]
+    confirmation: Confirmation,
 }
 
 pub(super) async fn delete(
@@ -347,11 +347,11 @@ pub(super) async fn delete(
 ) -> Result<Response, ConsoleError> {
     let path = ResourceAddress::from_request(&request)?.path();
     let delete = Request::delete(path).header(IF_MATCH, &form.etag);
-    let delete = emergency::with_reason(delete, &form.emergency);
     let hidden = html! { input type="hidden" name="etag" value=(form.etag); };
-    Ok(emergency::send_or_ask(
+    Ok(confirmation::send_or_ask(
         &request,
         delete,
+        &form.confirmation,
         "Delete without a rollout",
         hidden,
         to_revision,

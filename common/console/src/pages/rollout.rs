@@ -12,7 +12,7 @@ use torii_api_types::rollout::{
 };
 use torii_resource::http_path::encode_segment;
 
-use super::emergency;
+use super::confirmation::{self, Confirmation};
 use super::history::changed_resources;
 use crate::fleet::StateLabel;
 use crate::links;
@@ -139,16 +139,23 @@ fn commands(request: &PageRequest, rollout: &RolloutStatus) -> Markup {
 #[derive(Deserialize)]
 pub(super) struct CommandForm {
     command: RolloutCommand,
-    #[serde(default)]
-    emergency: String,
+    #[serde(flatten)]
+    confirmation: Confirmation,
 }
 
 pub(super) async fn submit(request: PageRequest, Form(form): Form<CommandForm>) -> Response {
     let post = Request::post(format!("{}/{}", api_path(&request), form.command));
-    let post = emergency::with_reason(post, &form.emergency);
     let hidden = html! { input type="hidden" name="command" value=(form.command); };
     let back = Redirect::to(&links::rollout(&request.parameter("name")));
-    emergency::send_or_ask(&request, post, "Skip the health gate", hidden, |_| back).await
+    confirmation::send_or_ask(
+        &request,
+        post,
+        &form.confirmation,
+        "Skip the health gate",
+        hidden,
+        |_| back,
+    )
+    .await
 }
 
 fn unverified(rollout: &RolloutStatus) -> Markup {

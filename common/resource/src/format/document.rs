@@ -129,7 +129,10 @@ fn classify_document(
     if let Some(reason) = non_resource::skip_reason(&parsed.node, format, options.mode) {
         location.resource = describe_resource(&parsed.node, format);
         let Some(field) = non_resource::field_with_resources(&parsed.node) else {
-            return ParsedDocument::Skipped(location, reason);
+            return ParsedDocument::Skipped(
+                location,
+                non_resource::SkipReason::new(&parsed.node, reason),
+            );
         };
         let mut violations = Violations::new();
         violations.add(

@@ -52,6 +52,53 @@ pub(crate) fn skip_reason(
     }
 }
 
+/// Kinds with which other gateways refuse requests, or can. Torii's own kinds count with another `apiVersion`.
+const FOREIGN_RESTRICTIONS: [&str; 15] = [
+    "AgentgatewayPolicy",
+    "AuthConfig",
+    "AuthPolicy",
+    "AuthenticationFilter",
+    "BackendTrafficPolicy",
+    "GCPBackendPolicy",
+    "KongClusterPlugin",
+    "KongPlugin",
+    "Middleware",
+    "MiddlewareTCP",
+    "RequestAuthentication",
+    "RouteOption",
+    "SecurityPolicy",
+    "TrafficPolicy",
+    "WebApplicationFirewallPolicy",
+];
+
+/// Why a document is skipped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkipReason {
+    text: String,
+    /// Whether it is a security policy of another product.
+    pub is_restriction: bool,
+}
+
+impl SkipReason {
+    pub(super) fn new(node: &DocumentNode, text: String) -> Self {
+        let kind = node
+            .get("kind")
+            .and_then(DocumentNode::as_text)
+            .unwrap_or_default();
+        Self {
+            text,
+            is_restriction: FOREIGN_RESTRICTIONS.contains(&kind)
+                || crate::edge::is_restriction(kind),
+        }
+    }
+}
+
+impl std::fmt::Display for SkipReason {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
 /// Returns the top-level field in which a document that would be skipped has resources, as a
 /// misspelled or nested list does. Skipping it would drop them, and `--prune` would delete them.
 pub(crate) fn field_with_resources(node: &DocumentNode) -> Option<&str> {

@@ -94,7 +94,7 @@ pub enum ParsedDocument {
     /// A resource with invalid fields.
     Invalid(InvalidDocument),
     /// A document that control planes do not store, with the reason for skipping it.
-    Skipped(DocumentLocation, String),
+    Skipped(DocumentLocation, super::SkipReason),
 }
 
 /// Controls which non-resource documents the input may contain.

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api::resources::protection::Protection;
 use torii_index::ProxyId;
 use torii_kds::WireKey;
 use torii_kds::fencing::FenceState;
@@ -70,7 +71,8 @@ fn summary(plan: &IngestPlan) -> Vec<(&str, bool)> {
 }
 
 fn plan_for(store: &Store, transaction: &Transaction) -> IngestPlan {
-    plan_ingest(&store.view(), transaction)
+    let protection = Protection::new(torii_resource::Mode::Zone("east".to_owned()));
+    plan_ingest(&store.view(), transaction, &protection)
 }
 
 #[tokio::test]

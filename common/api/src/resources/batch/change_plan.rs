@@ -98,7 +98,14 @@ pub(crate) async fn plan(request: AuthenticatedRequest) -> Result<Response, Requ
         Err(BatchError::Batch(problem)) => return Err(problem.into()),
     };
     let (results, before) = (admitted.results(), admitted.view.clone());
-    let effects = effects(&request, admitted, parameters).await?;
+    let mut unprotected = admitted.removed.clone();
+    unprotected
+        .side_effects
+        .append(&mut batch.skipped_restrictions);
+    let effects = PlanEffects {
+        unprotected,
+        ..effects(&request, admitted, parameters).await?
+    };
     let outcomes = results.iter().map(|result| (&result.key, result.outcome));
     batch.add_outcomes(&request, &before, outcomes);
     batch.add_gateway_warnings(&request, &before, true).await;
@@ -122,13 +129,19 @@ pub(crate) async fn warnings(
     {
         return Vec::new();
     }
-    let mut warnings = match effects(request, admitted, PlanParameters::default()).await {
-        Ok(effects) => effects.warnings(),
-        Err(problem) => vec![format!(
+    let removed = admitted
+        .removed
+        .side_effects
+        .iter()
+        .chain(&admitted.removed.deliberate);
+    let mut warnings = Vec::from_iter(removed.map(|line| format!("the change {line}")));
+    match effects(request, admitted, PlanParameters::default()).await {
+        Ok(effects) => warnings.extend(effects.warnings()),
+        Err(problem) => warnings.push(format!(
             "the effect on gateways was not checked: {}",
             problem.detail
-        )],
-    };
+        )),
+    }
     truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
     warnings
 }

@@ -42,6 +42,7 @@ pub(crate) async fn start(
     if !batch.violations.is_empty() {
         return Err(batch.into_problem(Vec::new()).into());
     }
+    super::require_confirmation(&request.principal, &batch.skipped_restrictions)?;
     batch.add_intent_warnings(&request).await?;
     let (api, before) = (&request.api, request.api.store.view());
     let parameters = parameters(&request, &batch)?;

@@ -1,0 +1,279 @@
+//! Refuses a write that weakens a restriction as a side effect, or closes the requests (decision 050).
+
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use torii_api_types::plan::RemovedRestrictions;
+use torii_auth::Principal;
+use torii_protection::{
+    Decision, LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, WriteContext, decide,
+};
+use torii_resource::edge::{OnUnprotected, RetainedMatches};
+use torii_resource::labels::{Labels, ORIGIN_GLOBAL, ORIGIN_ZONE};
+use torii_resource::meta::label;
+use torii_resource::{Mode, Resource, ResourceKey, Stamp};
+use torii_runtime::clock;
+use torii_store::{Change, Op, Proposal, View};
+
+use crate::api::Api;
+use crate::resources::batch::truncate_list;
+use crate::resources::system_change;
+use crate::server::problem::{Parameter, Problem};
+
+/// How many findings a refusal lists. A plan has more.
+const MAX_REFUSED: usize = 10;
+
+/// The index of one store, which follows the views that writes are planned on. It exists only while
+/// there are restrictions.
+#[derive(Debug)]
+pub struct Protection {
+    mode: Mode,
+    indexed: Mutex<Option<(View, ProtectionIndex)>>,
+}
+
+impl Protection {
+    /// Creates that of a control plane.
+    pub fn new(mode: Mode) -> Self {
+        Self {
+            mode,
+            indexed: Mutex::default(),
+        }
+    }
+
+    /// Returns what to store with `changes` that cannot be refused, so that they open no request.
+    pub fn close(&self, view: &View, changes: &[Change]) -> Vec<Change> {
+        let decision = self.decide(view, changes, &|_| false);
+        self.changes(view, decision.retained)
+    }
+
+    fn decide(
+        &self,
+        view: &View,
+        changes: &[Change],
+        is_confirmed: &dyn Fn(&Resource) -> bool,
+    ) -> Decision {
+        let is_stored = RESTRICTION_KINDS
+            .iter()
+            .any(|kind| view.list(kind).next().is_some());
+        if !is_stored
+            && !changes
+                .iter()
+                .any(|own| RESTRICTION_KINDS.contains(&own.key.kind.as_str()))
+        {
+            *self.indexed.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            return Decision::default();
+        }
+        let stamp = Stamp {
+            revision: view.revision().next(),
+            time: clock::now(),
+        };
+        let relevant = changes
+            .iter()
+            .filter(|own| ProtectionIndex::kinds().any(|kind| kind == own.key.kind.as_str()));
+        let written =
+            Vec::from_iter(relevant.map(|own| (own.key.clone(), written(view, own, stamp))));
+        if written.is_empty() {
+            return Decision::default();
+        }
+        decide(
+            &self.index(view),
+            &written,
+            WriteContext {
+                now: stamp.time.as_second(),
+                is_confirmed,
+            },
+        )
+    }
+
+    fn index(&self, view: &View) -> ProtectionIndex {
+        let mut indexed = self.indexed.lock().unwrap_or_else(PoisonError::into_inner);
+        let version = |key: &ResourceKey| (key.clone(), view.get(key).cloned());
+        let known = indexed.take().and_then(|(other, index)| {
+            // A concurrent write may have an older view.
+            let keys = view
+                .changed_since(&other)
+                .or_else(|| other.changed_since(view))?;
+            Some((index, Vec::from_iter(keys.into_iter().map(version))))
+        });
+        let (mut index, changes) = known.unwrap_or_else(|| {
+            let all = ProtectionIndex::kinds().flat_map(|kind| view.list(kind));
+            (
+                ProtectionIndex::new(&self.mode),
+                all.map(|own| version(&own.key)).collect(),
+            )
+        });
+        index.update(&changes);
+        *indexed = Some((view.clone(), index.clone()));
+        index
+    }
+
+    fn changes(
+        &self,
+        view: &View,
+        retained: Vec<(ResourceKey, Option<RetainedMatches>)>,
+    ) -> Vec<Change> {
+        let origin = if self.mode == Mode::Global {
+            ORIGIN_GLOBAL
+        } else {
+            ORIGIN_ZONE
+        };
+        let changes = retained.into_iter().filter_map(|(key, spec)| {
+            let stored = view.get(&key).map(Arc::as_ref);
+            let Some(spec) = spec else {
+                return stored.map(system_change::remove);
+            };
+            let resource = Resource {
+                labels: Labels::from_iter([
+                    (label::ORIGIN, origin),
+                    (label::NAMESPACE, key.name.rsplit('.').next()?),
+                ]),
+                spec: serde_json::to_vec(&spec).ok()?.into(),
+                created: Stamp::default(),
+                modified: Stamp::default(),
+                key,
+            };
+            system_change::copy(resource, stored)
+        });
+        changes.collect()
+    }
+}
+
+/// Returns a resource as a change with this `stamp` stores it.
+fn written(view: &View, change: &Change, stamp: Stamp) -> Option<Arc<Resource>> {
+    let Op::Put {
+        labels,
+        spec,
+        created,
+    } = &change.op
+    else {
+        return None;
+    };
+    let stored = view.get(&change.key).map(|own| own.created);
+    Some(Arc::new(Resource {
+        key: change.key.clone(),
+        labels: labels.clone(),
+        spec: spec.clone(),
+        created: created.or(stored).unwrap_or(stamp),
+        modified: stamp,
+    }))
+}
+
+/// How a change takes effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    AtOnce,
+    /// Canaries serve it before it is stored, and so before anything is closed.
+    Staged,
+}
+
+/// Adds the closed requests to a proposal. Returns what it removes, as far as the caller may read the policies.
+pub(crate) fn review(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    proposal: &mut Proposal,
+    delivery: Delivery,
+) -> RemovedRestrictions {
+    let permissions = LazyCell::new(|| api.access.at(view).permissions(principal.identity()));
+    let choice = principal.on_unprotected();
+    let is_confirmed =
+        |policy: &Resource| choice == OnUnprotected::Allow && permissions.can_read(policy);
+    let decision = api
+        .protection
+        .decide(view, &proposal.changes, &is_confirmed);
+    let can_read = |key: &ResourceKey| view.get(key).is_none_or(|own| permissions.can_read(own));
+    let can_close = choice == OnUnprotected::Close && delivery == Delivery::AtOnce;
+    // Kubernetes has already stored what `torii-kube` writes.
+    let is_forwarded = can_close && permissions.is_admin();
+
+    let (mut deliberate, mut side_effects) = (BTreeSet::new(), BTreeSet::new());
+    for loss in decision.losses.iter().filter(|own| can_read(&own.policy)) {
+        match loss.cause {
+            LossCause::PolicyChange => deliberate.insert(loss.to_string()),
+            LossCause::Fallthrough if can_close => continue,
+            _ if can_read(&loss.served_by) => {
+                side_effects.insert(format!("{loss}, which {} would serve", loss.served_by))
+            }
+            _ => side_effects.insert(loss.to_string()),
+        };
+    }
+    let is_route = |own: &Change| {
+        ROUTE_KINDS.contains(&own.key.kind.as_str()) && matches!(own.op, Op::Put { .. })
+    };
+    if delivery == Delivery::Staged || proposal.changes.iter().any(is_route) {
+        let missing = decision.missing_targets.iter();
+        side_effects.extend(
+            missing.map(|(policy, cause)| format!("leaves {policy} without a target: {cause}")),
+        );
+    }
+    if decision.is_incomplete {
+        side_effects.insert(
+            "has more overlapping matches than can be compared at once: write it in parts"
+                .to_owned(),
+        );
+    }
+    if is_forwarded {
+        side_effects.clear();
+    }
+    proposal
+        .changes
+        .extend(api.protection.changes(view, decision.retained));
+    let [deliberate, side_effects] = [deliberate, side_effects].map(|all| {
+        let mut lines = Vec::from_iter(all);
+        truncate_list(&mut lines, |omitted| {
+            format!("has {omitted} more such effects")
+        });
+        lines
+    });
+    RemovedRestrictions {
+        deliberate,
+        side_effects,
+    }
+}
+
+/// Like [`review`], for a write.
+///
+/// # Errors
+/// See [`require_confirmation`].
+pub(crate) fn enforce(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    proposal: &mut Proposal,
+    delivery: Delivery,
+) -> Result<(), Problem> {
+    require_confirmation(
+        principal,
+        &review(api, principal, view, proposal, delivery).side_effects,
+    )
+}
+
+/// Checks that the caller has confirmed `side_effects`.
+///
+/// # Errors
+/// Returns 409 with the first of them, and with the way to confirm.
+pub(crate) fn require_confirmation(
+    principal: &Principal,
+    side_effects: &[String],
+) -> Result<(), Problem> {
+    if side_effects.is_empty() || principal.on_unprotected() == OnUnprotected::Allow {
+        return Ok(());
+    }
+    let listed = side_effects[..side_effects.len().min(MAX_REFUSED)].join("; it ");
+    let more = if side_effects.len() > MAX_REFUSED {
+        "; `torii plan` lists more"
+    } else {
+        ""
+    };
+    let mut problem = Problem::conflict(format!(
+        "the change {listed}{more}. Nothing was stored. Correct the routes or the policy's targetRefs, or confirm it with --allow-unprotected, which is audited"
+    ));
+    // By this field, the console knows to ask.
+    problem.parameters.push(Parameter {
+        field: OnUnprotected::HEADER.to_owned(),
+        reason: "over REST, this header with the value allow confirms it".to_owned(),
+        ..Parameter::default()
+    });
+    Err(problem)
+}
