@@ -36,6 +36,7 @@ E12:
   symptoms:
     - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-patch, got 404]}
   consequences:
+    - {checks: [false-green], when: [rejected-patch, got 404, surface REST]}
     # A valid first patch also changes the form of the tables, and can cost a request.
     - {checks: [request-failed], when: [patch valid, got 404]}
   history:
@@ -55,7 +56,7 @@ S14:
   symptoms:
     - {checks: [change-not-served, not-enforced], when: [rejected-regex], unless: [rejected-patch]}
   consequences:
-    - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-regex]}
+    - {checks: [request-failed, never-served, failed-after-plan, false-red], when: [rejected-regex]}
   history:
     options: [wildcards]
     steps: [set-match shop checkout rejected-regex, apply]
@@ -83,6 +84,13 @@ N2:
     - {checks: [false-red], when: [HTTPRoute, impaired replica, stop replica | upgrade replica, surface /torii/status]}
   history:
     steps: [stop replica]
+
+N3:
+  summary: While a patch takes a gateway down, status has an error, but shows each of its routes as served.
+  symptoms:
+    - {checks: [false-green], when: [breaking-patch, surface REST]}
+  history:
+    steps: [patch valid, apply, check, patch remove-listeners, apply]
 
 D2:
   summary: Neither a plan nor a rollout notices that the health endpoint fails.
@@ -195,3 +203,13 @@ P39:
   history:
     options: [separate-parts]
     steps: [back-up, rotate-signing-key dataplane, restore, check]
+
+P41:
+  summary: Certificates that a zone issued while its clock was ahead are not replaced.
+  symptoms:
+    - {checks: [never-served, request-failed], when: ["*shift-clock * 7200 | *shift-clock * 259200", service stock | failing over, got 503]}
+  consequences:
+    - {checks: [no-recovery, false-red], when: ["*shift-clock * 7200 | *shift-clock * 259200", "*set-backend * stock | *enable failover"]}
+  history:
+    options: [mesh]
+    steps: [shift-clock west-zone 259200, wait 5, check, recover, set-backend shop checkout stock, apply, check]
