@@ -363,7 +363,7 @@ SUITES = [
     ),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
-    scenarios("ingress", "ingress", "Gateway API as an ingress, and the guide to rollouts", f"{GATEWAY_API} docs/guides/operations/kubernetes-rollouts.md"),
+    scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),
     # It is exclusive because it runs two groups of three clusters at once.
     scenarios(
         "zones",

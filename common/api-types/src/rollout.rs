@@ -22,9 +22,6 @@ pub struct RolloutParameters {
     pub strategy: Option<String>,
     /// The signals that the change is meant to raise, separated by commas. The health gate ignores them.
     pub expect: Option<String>,
-    /// For `torii-kube`: the namespace of the objects. They join a rollout of that namespace that no proxy
-    /// serves yet, and a document that is in a running or rolled-back rollout is left there. Only for admins.
-    pub namespace: Option<String>,
 }
 
 /// Response of `POST /torii/rollouts`.
@@ -55,8 +52,6 @@ pub struct RolloutStatus {
     pub from_global: bool,
     /// The user with whose permissions it completes.
     pub author: String,
-    /// The namespace, if `torii-kube` started it.
-    pub namespace: String,
     /// When it was created or last retried.
     pub created_at: Timestamp,
     /// The name of its RolloutStrategy.
@@ -108,9 +103,6 @@ pub struct RolloutResource {
     pub resource: ResourceKey,
     /// What completion does to it.
     pub outcome: Outcome,
-    /// The candidate's `metadata.generation`, if it is from Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub generation: Option<i64>,
 }
 
 /// How far a rollout is.

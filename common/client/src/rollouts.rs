@@ -28,7 +28,6 @@ impl RestClient {
         for (name, value) in [
             ("strategy", &parameters.strategy),
             ("expect", &parameters.expect),
-            ("namespace", &parameters.namespace),
         ] {
             if let Some(value) = value {
                 push_parameter(&mut path, &format!("{name}={}", encode_segment(value)));
@@ -76,15 +75,6 @@ impl RestClient {
     pub async fn rollout_changes(&self, name: &str) -> Result<BatchResponse, ClientError> {
         let request = HttpRequest::get(format!("{}/changes", rollout_path(name)));
         Ok(self.call::<AppliedBatch>(request).await?.into())
-    }
-
-    /// Aborts a rollout as `Superseded`, because a resource that it would create is no longer wanted.
-    ///
-    /// # Errors
-    /// Fails as [`command_rollout`](Self::command_rollout) does.
-    pub async fn supersede_rollout(&self, name: &str) -> Result<RolloutStatus, ClientError> {
-        let path = format!("{}/abort?superseded=true", rollout_path(name));
-        self.call(HttpRequest::idempotent_post(path)).await
     }
 
     /// Sends a command to a rollout, and returns its state afterward.

@@ -79,13 +79,6 @@ impl Rollout {
         Some(next)
     }
 
-    /// Returns whether no proxy can serve its candidate yet, so that further changes may join it.
-    pub fn is_open(&self, now: Timestamp) -> bool {
-        let is_measuring = seconds_since(self.stage_since, now) < self.strategy.baseline_seconds();
-        !self.status.phase.is_finished()
-            && (!self.has_started || self.status.stage == 0 && is_measuring)
-    }
-
     /// Returns the state of the current stage in each zone.
     pub fn zone_statuses(&self, zones: &[ReportedZone], now: Timestamp) -> Vec<RolloutZoneStatus> {
         let unix_ms = |time: Timestamp| u64::try_from(time.as_millisecond()).unwrap_or_default();

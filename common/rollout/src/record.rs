@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use torii_api_types::rollout::{RolloutPhase, RolloutResource, RolloutStatus, RolloutZoneStatus};
 use torii_resource::edge::OnUnprotected;
-use torii_resource::gateway_api::label::GENERATION;
 use torii_resource::kinds::{RolloutStrategy, ZoneRollout};
 use torii_resource::labels::Labels;
 use torii_resource::{JsonKind as _, Resource, ResourceKey, Stamp};
@@ -166,14 +165,9 @@ impl Record for Rollout {
     const KIND: &'static str = "Rollout";
 
     fn labels(&self) -> Labels {
-        let RolloutStatus {
-            phase,
-            namespace,
-            author,
-            ..
-        } = &self.status;
+        let RolloutStatus { phase, author, .. } = &self.status;
         Labels::from_iter(if phase.is_finished() {
-            Some((FINISHED_LABEL, format!("{phase} {namespace} {author}")))
+            Some((FINISHED_LABEL, format!("{phase} {author}")))
         } else {
             self.has_started.then(|| (RUNNING_LABEL, "true".to_owned()))
         })
@@ -198,7 +192,7 @@ impl Rollout {
     }
 
     /// Returns `None` unless a stored rollout is finished. Otherwise returns a value that it shares with those
-    /// of the same phase, namespace and author.
+    /// of the same phase and author.
     pub fn finished_group(record: &Resource) -> Option<&str> {
         record.label(FINISHED_LABEL)
     }
@@ -222,24 +216,18 @@ impl Rollout {
 
     /// Records that the rollout changes `view` by these documents.
     pub fn set_documents(&mut self, view: &View, documents: &[Document]) {
-        let resources = documents.iter().map(|document| {
-            let labels = document.candidate.as_ref().map(|own| &own.labels);
-            RolloutResource {
-                resource: document.key.clone(),
-                outcome: document.outcome(),
-                generation: labels.and_then(|labels| labels.get(GENERATION)?.parse().ok()),
-            }
+        let resources = documents.iter().map(|document| RolloutResource {
+            resource: document.key.clone(),
+            outcome: document.outcome(),
         });
         self.status.resources = resources.collect();
         self.digests = Vec::from_iter(documents.iter().map(|own| ResourceDigests::new(view, own)));
         self.epoch = view.epoch();
     }
 
-    /// Returns whether both rollouts are from one namespace of `torii-kube`, or else from one user.
+    /// Returns whether both rollouts are from one user.
     pub fn has_same_source(&self, other: &Self) -> bool {
-        let (own, other) = (&self.status, &other.status);
-        own.namespace == other.namespace
-            && (!own.namespace.is_empty() || own.author == other.author)
+        self.status.author == other.status.author
     }
 
     /// Returns the keys of the resources that it changes.

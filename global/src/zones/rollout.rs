@@ -108,7 +108,7 @@ fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
         .resources
         .retain(|own| keys.contains(&own.resource));
     if own.documents.is_empty() {
-        (own.status.author, own.status.namespace) = (String::new(), String::new());
+        own.status.author.clear();
     }
     let resource = own.to_resource(&own.status.name);
     if resource.spec.len() <= MAX_SPEC_BYTES {

@@ -7,14 +7,12 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use crate::cluster::{ApiError, FIELD_MANAGER, Leadership};
-use crate::rollout::{NOT_ROLLED_OUT, RolloutReason};
 
 /// Capacity of the Event queue. Events are dropped when it is full, because conditions carry the
 /// same information.
 const QUEUE_CAPACITY: usize = 1_000;
 /// Condition reasons that only indicate progress and do not produce an Event.
-const IN_PROGRESS_REASONS: [&str; 6] = [
-    NOT_ROLLED_OUT,
+const IN_PROGRESS_REASONS: [&str; 5] = [
     "Pending",
     "NoProxies",
     "DeploymentNotAvailable",
@@ -96,20 +94,14 @@ fn build_event(is_warning: bool, reason: &str, message: &str) -> Event {
 }
 
 /// Returns `(is_warning, reason, message)` for each condition whose status or reason changed.
-/// For a rollout, a new message or generation is a change too.
 fn transitions<'a>(before: &'a Value, after: &'a Value) -> Vec<(bool, &'a str, &'a str)> {
     let conditions = |status: &'a Value| status["conditions"].as_array().into_iter().flatten();
     let mut transitions = Vec::new();
     for condition in conditions(after) {
         let mut previous =
             conditions(before).filter(|previous| previous["type"] == condition["type"]);
-        let rollout = RolloutReason::of(condition);
-        let fields: &[&str] = match rollout {
-            Some(_) => &["reason", "message", "observedGeneration"],
-            None => &["status", "reason"],
-        };
         let is_same = previous.next().is_some_and(|previous| {
-            fields
+            ["status", "reason"]
                 .iter()
                 .all(|field| previous[field] == condition[field])
         });
@@ -118,9 +110,7 @@ fn transitions<'a>(before: &'a Value, after: &'a Value) -> Vec<(bool, &'a str, &
         if is_same || IN_PROGRESS_REASONS.contains(&reason) {
             continue;
         }
-        let is_warning =
-            rollout.map_or_else(|| text("status") != "True", RolloutReason::is_warning);
-        transitions.push((is_warning, reason, text("message")));
+        transitions.push((text("status") != "True", reason, text("message")));
     }
     transitions
 }
@@ -151,22 +141,6 @@ mod tests {
         assert_eq!(
             transitions(&second, &third),
             [(true, "RejectedByEnvoy", "why")]
-        );
-    }
-
-    #[test]
-    fn each_stage_of_a_rollout_is_an_event_and_a_rollback_is_a_warning() {
-        let status = |reason: &str, message: &str| {
-            let condition =
-                json!({ "type": "torii.io/RolledOut", "reason": reason, "message": message });
-            json!({ "conditions": [condition] })
-        };
-        let (first, second) = (status("Progressing", "1"), status("Progressing", "2"));
-        assert_eq!(transitions(&first, &first), []);
-        assert_eq!(transitions(&first, &second), [(false, "Progressing", "2")]);
-        assert_eq!(
-            transitions(&second, &status("RolledBack", "2")),
-            [(true, "RolledBack", "2")]
         );
     }
 

@@ -15,7 +15,6 @@ mod object;
 mod order;
 mod owner;
 mod references;
-mod rollouts;
 mod selection;
 mod status;
 mod status_patch;

@@ -28,7 +28,6 @@ mod pods;
 mod policy_ports;
 mod proxy;
 mod resource_sync;
-mod rollout;
 mod run;
 mod start;
 mod telemetry;

@@ -36,7 +36,6 @@ impl RolloutArgs {
         Some(RolloutParameters {
             strategy: self.rollout?,
             expect: (!names.is_empty()).then(|| names.join(",")),
-            namespace: None,
         })
     }
 }

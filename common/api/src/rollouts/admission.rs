@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use torii_api_types::rollout::{RolloutPhase, Signal};
+use torii_api_types::rollout::Signal;
 use torii_auth::{Identity, Principal};
 use torii_resource::{Mode, Outcome, ParsedResource, ResourceKey, Stamp, registry};
 use torii_rollout::{
@@ -12,7 +12,7 @@ use torii_rollout::{
 };
 use torii_store::{Change, ClusterVersion, Op, Proposal, ResourceChange, View};
 
-use super::duplicates::{is_alike, newest_by_key, newest_first, repeated_documents};
+use super::duplicates::{newest_first, repeated_rollout};
 use super::read::can_read_all;
 use super::requirements::{Strategies, supersede};
 use crate::api::Api;
@@ -27,7 +27,7 @@ use crate::server::problem::{Problem, title};
 /// Maximum size of a rollout's documents in all their versions, and their maximum number.
 const MAX_BYTES: usize = 4 << 20;
 const MAX_DOCUMENTS: usize = 1_000;
-/// Maximum number of unfinished rollouts of one user or namespace.
+/// Maximum number of unfinished rollouts of one user.
 const MAX_QUEUED: usize = 8;
 
 /// The parameters of a request for a rollout.
@@ -36,8 +36,6 @@ pub(crate) struct RolloutRequest<'a> {
     pub(crate) name: String,
     pub(crate) strategy: Option<&'a str>,
     pub(crate) expected: BTreeSet<Signal>,
-    /// Empty unless the request is from `torii-kube`.
-    pub(crate) namespace: &'a str,
     pub(crate) owner: Option<&'a BatchOwner>,
 }
 
@@ -45,7 +43,7 @@ pub(crate) struct RolloutRequest<'a> {
 pub(crate) struct StartResult {
     /// The name of the rollout that has its change.
     pub(crate) rollout: Option<String>,
-    /// Whether the request creates that rollout, joins it or repeats it.
+    /// Whether the request creates that rollout or repeats it.
     pub(crate) outcome: Outcome,
     /// What completion does with each intent.
     pub(crate) results: Vec<DryRunResult>,
@@ -78,7 +76,7 @@ impl Admission<'_> {
         let Self { api, view, now } = self;
         let intents = &*write::with_pruned(api, principal, view, intents, request.owner)?;
         let AdmittedChange {
-            mut documents,
+            documents,
             mut proposal,
             results,
         } = self.admit(principal, intents, request.owner)?;
@@ -92,7 +90,6 @@ impl Admission<'_> {
         new.status.name.clone_from(&request.name);
         strategy.clone_into(&mut new.status.strategy);
         new.status.expected.clone_from(&request.expected);
-        request.namespace.clone_into(&mut new.status.namespace);
         new.author.owner = request.owner.map(|own| own.name.as_str().to_owned());
         new.author.take_over = request.owner.is_some_and(|own| own.take_over);
         new.author.on_unprotected = principal.on_unprotected();
@@ -100,38 +97,19 @@ impl Admission<'_> {
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
 
         let all = newest_first(view);
-        let mut repeated = repeated_documents(view, &all, &new, &documents);
-        let is_usable =
-            |own: &&Rollout| own.has_same_source(&new) || self.is_shared(principal, own);
-        if !repeated.values().next().is_some_and(is_usable) {
-            repeated.clear();
-        }
-        documents.retain(|own| !repeated.contains_key(&own.key));
+        let repeated = repeated_rollout(view, &all, &new, &documents);
+        let repeated =
+            repeated.filter(|own| own.has_same_source(&new) || self.is_shared(principal, own));
         let replaced = self.replaced_keys(principal, request.owner);
-        let keys = intents.iter().map(WriteIntent::key).chain(&replaced);
-        let keys = BTreeSet::from_iter(keys.filter(|key| !repeated.contains_key(key)));
-        let mut rollout = repeated
-            .into_values()
-            .next()
-            .map(|own| own.status.name.clone());
-        let mut outcome = Outcome::Unchanged;
-        if !documents.is_empty() {
-            let open = all.iter().find(|own| {
-                !request.namespace.is_empty()
-                    && is_alike(own, &new)
-                    && own.is_open(now)
-                    && own.overwritten(view).is_none()
-            });
-            outcome = open.map_or(Outcome::Created, |_| Outcome::Updated);
-            if let Some(open) = open {
-                new.clone_from(open);
-                // The zones measure their baseline again, with the routes that join.
-                new.status.attempt += 1;
-                let earlier = stored_documents(view, &new)?.into_iter();
-                documents.splice(..0, earlier.filter(|own| !keys.contains(&own.key)));
-                let mut seen = BTreeSet::new();
-                documents.retain(|own| seen.insert(own.key.clone()));
+        let mut keys = BTreeSet::from_iter(intents.iter().map(WriteIntent::key).chain(&replaced));
+        let (mut rollout, mut outcome) = (None, Outcome::Unchanged);
+        if let Some(repeated) = repeated {
+            for key in repeated.keys() {
+                keys.remove(key);
             }
+            rollout = Some(repeated.status.name.clone());
+        } else if !documents.is_empty() {
+            outcome = Outcome::Created;
             proposal.changes.extend(self.store(&mut new, documents)?);
             strategies.check_expected(&new, principal)?;
             rollout = Some(new.status.name.clone());
@@ -150,7 +128,6 @@ impl Admission<'_> {
 
     /// Plans the next attempt of a rollout. The caller becomes its author, so that a tenant does not use
     /// the rights of an admin. An admin's retry keeps the author, so that a tenant's change gains no rights.
-    /// A rollout of `torii-kube` keeps its author too, because Kubernetes has admitted its objects.
     pub(super) fn retry(
         self,
         caller: &Principal,
@@ -158,30 +135,12 @@ impl Admission<'_> {
     ) -> Result<Vec<Change>, Problem> {
         let Self { api, view, now } = self;
         let name = rollout.status.name.clone();
-        let is_replaced = || {
-            let all = newest_first(view);
-            let newest = newest_by_key(&all);
-            rollout
-                .keys()
-                .any(|key| newest.get(key).is_some_and(|own| own.status.name != name))
-        };
-        if !rollout.status.namespace.is_empty()
-            && (rollout.status.phase == RolloutPhase::Superseded
-                || rollout.overwritten(view).is_some()
-                || is_replaced())
-        {
-            return Err(Problem::conflict(format!(
-                "an object of rollout {name} has changed in Kubernetes since. Change the others there to start a new rollout"
-            )));
-        }
         let is_admin = api
             .access
             .at(view)
             .permissions(caller.identity())
             .is_admin();
-        if user_name(caller.identity()) == Some(&rollout.status.author)
-            || !is_admin && rollout.status.namespace.is_empty()
-        {
+        if user_name(caller.identity()) == Some(&rollout.status.author) || !is_admin {
             set_author(&mut rollout, caller);
         }
         let author = self.author(&rollout)?;
@@ -365,7 +324,7 @@ impl Admission<'_> {
         let others = Rollout::unfinished(self.view).filter(|own| own.status.name != *name);
         if others.filter(|own| own.has_same_source(rollout)).count() >= MAX_QUEUED {
             return Err(Problem::conflict(format!(
-                "this user or namespace already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
+                "this user already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
             )));
         }
         let admission = LastAdmission::change(self.view, rollout);

@@ -17,7 +17,6 @@ use super::read::{RolloutReader, wait_for_record};
 use super::requirements::Strategies;
 use crate::authn::request::AuthenticatedRequest;
 use crate::inspect::{InsightSource, local_zone};
-use crate::resources::batch::parse_flag;
 use crate::resources::write;
 use crate::server::path::UrlPath;
 use crate::server::problem::Problem;
@@ -35,10 +34,6 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
     params(
         ("name" = String, Path, description = "The name of the rollout."),
         ("command" = inline(RolloutCommand), Path, description = "What to do."),
-        (
-            "superseded" = Option<bool>, Query,
-            description = "For `torii-kube`, with `abort`: an object was deleted, so the others may be staged again."
-        ),
     ),
     responses(
         (status = 200, description = "The rollout after the command.", body = RolloutStatus),
@@ -106,10 +101,6 @@ fn plan(
     let before = rollout.clone();
     let result = rollout.command(command, &request.identity.to_string(), now);
     result.map_err(|CommandRefused(reason)| Problem::conflict(reason))?;
-    if parse_flag(request, "superseded")? && command == RolloutCommand::Abort && rollout != before {
-        rollout.status.phase = RolloutPhase::Superseded;
-        "one of its objects was deleted".clone_into(&mut rollout.status.message);
-    }
     if command == RolloutCommand::Retry {
         return Admission { api, view, now }.retry(&request.principal, rollout);
     }

@@ -1,4 +1,4 @@
-//! Finds the earlier rollouts that a request repeats or can join.
+//! Finds the earlier rollout that a request repeats.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,43 +14,33 @@ pub(super) fn newest_first(view: &View) -> Vec<Rollout> {
     all
 }
 
-pub(super) fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
+fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
     let all = newest_first.iter().rev();
     all.flat_map(|own| own.keys().map(move |key| (key, own)))
         .collect()
 }
 
-pub(super) fn is_alike(left: &Rollout, right: &Rollout) -> bool {
-    left.status.namespace == right.status.namespace
-        && left.status.strategy == right.status.strategy
-        && left.status.expected == right.status.expected
-}
-
-/// Returns the documents that repeat an earlier request, each with its rollout. A pipeline or a
-/// restarted `torii-kube` must neither restart a rollout nor bring back a change that was rolled back.
-pub(super) fn repeated_documents<'a>(
+/// Returns the rollout that has exactly these documents. A pipeline must neither restart a rollout nor
+/// bring back a change that was rolled back.
+pub(super) fn repeated_rollout<'a>(
     view: &View,
     newest_first: &'a [Rollout],
     new: &Rollout,
     documents: &[Document],
-) -> BTreeMap<ResourceKey, &'a Rollout> {
+) -> Option<&'a Rollout> {
     let newest = newest_by_key(newest_first);
-    let found = documents.iter().filter_map(|document| {
-        let earlier = *newest.get(&document.key)?;
-        let is_over = [RolloutPhase::Completed, RolloutPhase::Superseded];
-        let is_repeated = !is_over.contains(&earlier.status.phase)
-            && is_alike(earlier, new)
-            && earlier.has_change(view, document);
-        is_repeated.then_some((&document.key, earlier))
-    });
-    let found = Vec::from_iter(found);
-    // The files of a user are one change, whereas Kubernetes objects change one by one.
-    let is_same_change = found.len() == documents.len()
-        && found.iter().all(|(_, own)| {
-            std::ptr::eq(*own, found[0].1) && own.status.resources.len() == documents.len()
-        });
-    let found = found
-        .into_iter()
-        .filter(|_| is_same_change || !new.status.namespace.is_empty());
-    found.map(|(key, own)| (key.clone(), own)).collect()
+    let earlier = *newest.get(&documents.first()?.key)?;
+    let has_document = |document: &Document| {
+        newest
+            .get(&document.key)
+            .is_some_and(|own| std::ptr::eq(*own, earlier))
+            && earlier.has_change(view, document)
+    };
+    let is_repeated = ![RolloutPhase::Completed, RolloutPhase::Superseded]
+        .contains(&earlier.status.phase)
+        && earlier.status.strategy == new.status.strategy
+        && earlier.status.expected == new.status.expected
+        && earlier.status.resources.len() == documents.len()
+        && documents.iter().all(has_document);
+    is_repeated.then_some(earlier)
 }

@@ -100,8 +100,7 @@ impl<'a> Strategies<'a> {
         }
     }
 
-    /// Checks that the caller may turn off the signals that a rollout expects. `torii-kube` is exempt, as
-    /// for a plain write.
+    /// Checks that the caller may turn off the signals that a rollout expects.
     ///
     /// # Errors
     /// Fails as [`Self::check_skip`] does, if `failed` is among them.
@@ -111,7 +110,7 @@ impl<'a> Strategies<'a> {
         principal: &Principal,
     ) -> Result<(), Problem> {
         let status = &rollout.status;
-        if status.expected.contains(&Signal::Failed) && status.namespace.is_empty() {
+        if status.expected.contains(&Signal::Failed) {
             self.check_skip(
                 rollout,
                 principal,

@@ -17,7 +17,7 @@ pub const DEFAULT_STRATEGY: &str = "default";
 const ANY: &str = "*";
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
-/// The stages in which `torii apply --rollout` and the annotation `torii.io/rollout` serve a change.
+/// The stages in which `torii apply --rollout` serves a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct RolloutStrategy {

@@ -1,71 +1,33 @@
-//! Starts and follows staged rollouts.
+//! Follows the global control plane's rollouts in a zone, whose candidates can use objects of its cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use torii_api_types::batch::AppliedBatch;
-use torii_api_types::rollout::{RolloutCommand, RolloutList, RolloutStatus};
-use torii_client::{ApplyOptions, ClientError};
-use torii_resource::ResourceKey;
+use torii_api_types::rollout::{RolloutList, RolloutStatus};
+use torii_client::ClientError;
 
+use super::ControlPlaneClient;
 use super::gateway_status::Retry;
-use super::{ControlPlaneClient, ControlPlaneError};
-use crate::rollout::RolloutSettings;
 
 /// Time for which a zone's candidates from the global outlast their rollout. Another watch delivers
 /// the resources that completion stores, and their Services must not be deleted in between.
 const GLOBAL_RETENTION: Duration = Duration::from_secs(60);
 
-/// The documents of the unfinished rollouts, each reduced to a `T`. A key can repeat.
-pub(crate) type Candidates<T> = Vec<(ResourceKey, T)>;
+/// The documents of the unfinished rollouts, each reduced to a `T`.
+pub(crate) type Candidates<T> = Vec<T>;
 
 /// The candidates of one attempt of a rollout.
 struct Attempt<T> {
     candidates: Candidates<T>,
-    retention: Duration,
     /// Set once the attempt has ended.
     expires_at: Option<Instant>,
 }
 
 impl ControlPlaneClient {
-    /// Forwards objects as candidates. The outcome is `Unchanged` for those that are stored already.
-    pub(crate) async fn stage(
-        &self,
-        objects: &[Value],
-        settings: &RolloutSettings,
-    ) -> Result<AppliedBatch, ControlPlaneError> {
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string();
-        let (options, parameters) = (ApplyOptions::default(), settings.parameters());
-        let request = self
-            .rest
-            .start_rollout(list, &options, &parameters, |_, _| String::new());
-        Ok(self.fence(request).await?.resources)
-    }
-
-    /// Lists the rollouts, the newest first.
-    pub(crate) async fn rollouts(&self) -> Result<Vec<RolloutStatus>, ControlPlaneError> {
-        Ok(Box::pin(self.rest.rollouts()).await?.items)
-    }
-
-    /// Ends a rollout so that its other objects are staged again.
-    pub(crate) async fn supersede_rollout(&self, name: &str) -> Result<(), ControlPlaneError> {
-        ignore_ended(
-            self.fence(self.rest.supersede_rollout(name))
-                .await
-                .map(drop),
-        )
-    }
-
-    /// Rolls all objects of a rollout back.
-    pub(crate) async fn abort_rollout(&self, name: &str) -> Result<(), ControlPlaneError> {
-        let request = self.rest.command_rollout(name, RolloutCommand::Abort);
-        ignore_ended(self.fence(request).await.map(drop))
-    }
-
     /// Passes all candidates to `sink`, at once and whenever a rollout changes. Never returns.
     pub(crate) async fn watch_candidates<T: Clone + Send + Sync>(
         self,
@@ -106,11 +68,10 @@ impl ControlPlaneClient {
         loop {
             let (list, now) = (lists.borrow_and_update().clone(), Instant::now());
             for attempt in attempts.values_mut() {
-                attempt.expires_at.get_or_insert(now + attempt.retention);
+                attempt.expires_at.get_or_insert(now + GLOBAL_RETENTION);
             }
             for rollout in list.unwrap_or_default().items {
-                let is_of_user = !rollout.from_global && rollout.namespace.is_empty();
-                if rollout.phase.is_finished() || is_of_user {
+                if rollout.phase.is_finished() || !rollout.from_global {
                     continue;
                 }
                 let id = (rollout.name.clone(), rollout.attempt);
@@ -145,26 +106,13 @@ impl ControlPlaneClient {
             Err(error) if error.status() == Some(404) => return Ok(None),
             changes => changes?,
         };
-        let candidates = changes.outcomes.iter().filter_map(|change| {
-            let key = ResourceKey::new(&change.kind, &change.mesh, &change.name);
-            Some((key, reduce(change.after.as_ref()?)))
-        });
+        let documents = changes
+            .outcomes
+            .iter()
+            .filter_map(|change| change.after.as_ref());
         Ok(Some(Attempt {
-            candidates: candidates.collect(),
-            retention: if rollout.from_global {
-                GLOBAL_RETENTION
-            } else {
-                Duration::ZERO
-            },
+            candidates: documents.map(reduce).collect(),
             expires_at: None,
         }))
-    }
-}
-
-/// A command is rejected only if its rollout has completed or expired.
-fn ignore_ended(result: Result<(), ControlPlaneError>) -> Result<(), ControlPlaneError> {
-    match result {
-        Err(error) if error.rejection().is_none() => Err(error),
-        _ => Ok(()),
     }
 }

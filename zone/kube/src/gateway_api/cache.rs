@@ -1,7 +1,6 @@
 //! The watched objects, which of them Torii's Gateways need, and what changed since the last round.
 
 mod policies;
-mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -16,6 +15,7 @@ use super::GatewayDefinition;
 use super::backend_service::{SidecarInbounds, SliceEndpoints, with_endpoints};
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
+use super::owner::ResourceOwner;
 use super::references::grants_secret;
 use super::selection::{ObjectLinks, Selection, neighbors};
 use super::watches::ClusterEvent;
@@ -43,7 +43,6 @@ pub(super) struct ClusterCache {
     port_targets: BTreeMap<WatchedKey, Vec<PortTarget>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
-    served: versions::ServedSpecs,
     /// Each Service with its slices, and each address with the slices that list it.
     slices: BTreeSet<(WatchedKey, WatchedKey)>,
     addresses: BTreeSet<(IpAddr, WatchedKey)>,
@@ -62,7 +61,6 @@ impl ClusterCache {
             port_targets: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
-            served: versions::ServedSpecs::default(),
             slices: BTreeSet::new(),
             addresses: BTreeSet::new(),
             sidecars: SidecarInbounds::default(),
@@ -130,8 +128,7 @@ impl ClusterCache {
             self.update_policies(&key, new.as_ref());
         }
         if let Some(new) = new {
-            self.objects.insert(key.clone(), new);
-            self.link_versions(&key);
+            self.objects.insert(key, new);
         }
     }
 
@@ -170,6 +167,19 @@ impl ClusterCache {
             references,
         };
         self.selection.set(&key, links);
+    }
+
+    /// Replaces the candidates of the global control plane's rollouts.
+    pub(super) fn set_candidates(&mut self, candidates: Vec<ResourceOwner>) {
+        let mut links = ObjectLinks::default();
+        for owner in candidates {
+            if let ResourceOwner::Global(used) = owner {
+                links.references.extend(used);
+            }
+        }
+        links.is_root = !links.references.is_empty();
+        self.selection
+            .set(&WatchedKind::GlobalCandidates.key("", ""), links);
     }
 
     pub(super) fn clear_global(&mut self) {
@@ -337,12 +347,9 @@ impl ClusterCache {
             .filter(|_| self.selection.contains(key))?;
         let sets = self.selection.needs(key);
         let sets = sets.take_while(|key| key.kind == WatchedKind::ListenerSet);
-        let sets: Vec<_> = sets.flat_map(|key| self.versions(key)).collect();
-        let versions = self.versions(key);
-        let listening = sets.iter().chain(&versions).flat_map(|owner| &owner.ports);
-        let http3 = versions
-            .iter()
-            .flat_map(|version| self.http3_ports(key, version, &sets));
+        let sets: Vec<_> = sets.filter_map(|key| self.api_object(key)).collect();
+        let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
+        let http3 = self.http3_ports(key, gateway, &sets);
         let spec: Gateway = gateway.spec();
         Some(GatewayDefinition {
             metadata: gateway.metadata.as_deref()?.clone(),

@@ -24,7 +24,7 @@ use super::order::{self, ChangeGate};
 use super::owner::ResourceOwner;
 use super::status::StatusReports;
 use super::watches::{self, ClusterEvent};
-use super::{ClassVerdicts, GatewayInfrastructures, ProvisionerLink, backend_service, rollouts};
+use super::{ClassVerdicts, GatewayInfrastructures, ProvisionerLink, backend_service};
 use crate::cluster::{
     ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, WatchReadiness, WatchScope,
 };
@@ -274,11 +274,6 @@ impl Controller {
             ControllerEvent::Resources(event) => self.on_resources(event),
             ControllerEvent::Candidates(candidates) => {
                 self.awaited.remove(&InitialList::Candidates);
-                let own = candidates
-                    .iter()
-                    .filter(|(_, owner)| owner.is_this_cluster());
-                let own = own.map(|(key, _)| key.clone()).collect();
-                self.writer.observe_candidates(own, Instant::now());
                 self.cache.set_candidates(candidates);
             }
             ControllerEvent::Sidecars(event) => {
@@ -309,16 +304,13 @@ impl Controller {
         if event.is_complete {
             self.awaited.remove(&InitialList::Resources);
             self.cache.clear_global();
-            self.cache.clear_stored();
         }
         let observed = event.map(|resource, (owner, ports)| {
-            let is_own = owner.is_this_cluster();
-            let (references, spec) = match owner {
-                ResourceOwner::Global(references) => (references, None),
-                ResourceOwner::ThisCluster(spec) => (Vec::new(), spec),
-                ResourceOwner::Other => (Vec::new(), None),
+            let is_own = owner == ResourceOwner::ThisCluster;
+            let references = match owner {
+                ResourceOwner::Global(references) => references,
+                _ => Vec::new(),
             };
-            self.cache.set_stored(resource, spec);
             let ports = if is_own { Vec::new() } else { ports };
             self.cache.set_global(resource, references, ports);
             ResourceObservation {
@@ -331,13 +323,6 @@ impl Controller {
 
     async fn reconcile(&mut self) {
         let (started, changes) = (Instant::now(), self.cache.take_changes());
-        let deleted = changes
-            .statuses
-            .iter()
-            .filter(|key| !self.cache.exists(key));
-        for resource in deleted.filter_map(WatchedKey::resource) {
-            self.writer.forget_generation(&resource);
-        }
         self.publish_definitions(&changes.definitions);
         let report = self.forward(&changes.resources).await;
         if !changes.resources.is_empty() || report.has_failed {
@@ -347,15 +332,8 @@ impl Controller {
             .rejections
             .update(&changes.resources, report, &self.cache);
         self.schedule_statuses(changes.statuses.into_iter().chain(verdicts));
-        let staged = self.writer.take_rollout_changes();
-        self.schedule_statuses(staged.iter().filter_map(WatchedKey::from_resource));
         if self.context.leadership.is_held() {
             self.start_status_writes();
-            if let Some(events) = &self.context.events {
-                for key in &changes.resources {
-                    rollouts::warn_without_status(key, &self.cache, events);
-                }
-            }
         }
     }
 
@@ -384,7 +362,6 @@ impl Controller {
                 |resource| {
                     gate.restrict(resource, forwarder::desired_state(resource, cache), cache)
                 },
-                |resource| rollouts::request(&WatchedKey::from_resource(resource)?, cache),
                 |resource| {
                     forwarder::read_document(resource, cache, &context.client, &context.origin)
                 },

@@ -8,8 +8,6 @@ use kube::core::{ApiResource, GroupVersionKind};
 use torii_resource::gateway_api::{self as api, EDGE_KINDS, EDGE_VERSION};
 use torii_resource::{Descriptor, JsonKind as _, ResourceKey, edge, registry};
 
-use crate::rollout::UNSUPPORTED_KIND;
-
 /// The descriptors of [`EDGE_KINDS`].
 static EDGE: LazyLock<Vec<&'static Descriptor>> = LazyLock::new(|| {
     let kinds = EDGE_KINDS.into_iter().filter_map(registry::by_name);
@@ -159,17 +157,6 @@ impl WatchedKind {
 
     pub(super) fn is_route(self) -> bool {
         (Self::HttpRoute..=Self::UdpRoute).contains(&self)
-    }
-
-    /// Returns why objects of the kind cannot be staged, or `None` if they can.
-    pub(super) fn rollout_obstacle(self) -> Option<&'static str> {
-        match self {
-            _ if (Self::Gateway..=Self::UdpRoute).contains(&self) => None,
-            Self::Edge(_) | Self::BackendTlsPolicy => {
-                Some("this kind must be in effect before the routes and gateways that depend on it")
-            }
-            _ => Some(UNSUPPORTED_KIND),
-        }
     }
 
     pub(super) fn has_status(self) -> bool {

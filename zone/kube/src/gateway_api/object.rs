@@ -20,7 +20,6 @@ use super::references::{self, items};
 use super::selection::ObjectLinks;
 use crate::cluster::FIELD_MANAGER;
 use crate::proxy::READINESS_PORT;
-use crate::rollout::RolloutAnnotation;
 
 /// The control plane that a controller writes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +68,6 @@ pub(super) struct ApiObject {
     pub(super) metadata: Option<Box<ObjectMeta>>,
     /// The ports of a Gateway's listeners, or of a ListenerSet's accepted listeners.
     pub(super) ports: Vec<GatewayPort>,
-    pub(super) rollout: Option<Box<RolloutAnnotation>>,
 }
 
 impl ApiObject {
@@ -89,10 +87,7 @@ impl ApiObject {
         );
         let (namespace, name) = (meta.namespace.clone(), meta.name.clone());
         let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
-        let annotation = |key: &str| Some(meta.annotations.as_ref()?.get(key)?.as_str());
-        let rollout = RolloutAnnotation::parse(annotation, &namespace, kind.rollout_obstacle());
         let object = Self {
-            rollout: rollout.map(Box::new),
             uid: meta.uid.clone().unwrap_or_default(),
             resource_version: meta.resource_version.take().unwrap_or_default(),
             generation: meta.generation.unwrap_or_default(),
@@ -119,25 +114,19 @@ impl ApiObject {
             links.is_root = target == SyncTarget::Zone;
             links.references = vec![WatchedKind::Namespace.key("", &namespace)];
         } else {
-            links = links_of(kind, &namespace, spec);
+            // A policy is stored ahead of its targets, and has a status without them.
+            links.is_root = kind.is_edge();
+            links.parents = references::parents(kind, &namespace, spec);
+            links.references = references::used(kind, &namespace, spec);
+            if kind != WatchedKind::ReferenceGrant {
+                let namespaces = references::namespaces(&namespace, spec, &links.references);
+                links.references.extend(namespaces);
+            }
         }
         links.references.sort_unstable();
         links.references.dedup();
         links.references.shrink_to_fit();
         (object, links)
-    }
-
-    /// Returns the object with the spec of another generation.
-    pub(super) fn with_spec(&self, kind: WatchedKind, spec: &str) -> Self {
-        let mut other = self.clone();
-        other.spec = spec.into();
-        other.ports = listener_ports(kind, &other.spec(), &self.status());
-        other
-    }
-
-    /// Returns whether new generations are rolled out in stages.
-    pub(super) fn is_staged(&self) -> bool {
-        matches!(self.rollout.as_deref(), Some(RolloutAnnotation::Staged(_))) && !self.is_copy()
     }
 
     /// Returns the spec, or the default if it does not have the shape of `T`.
@@ -171,7 +160,6 @@ impl CachedObject {
         match (self, other) {
             (Self::Api(a), Self::Api(b)) => {
                 (&a.uid, a.generation, &a.metadata) == (&b.uid, b.generation, &b.metadata)
-                    && a.rollout == b.rollout
             }
             _ => self == other,
         }
@@ -191,20 +179,6 @@ impl CachedObject {
 
     pub(super) fn unread<K>(object: PartialObjectMeta<K>) -> Self {
         Self::Unread(object.metadata.resource_version.unwrap_or_default())
-    }
-}
-
-/// Returns the links of an object that is neither a GatewayClass nor the copy of a global Gateway.
-pub(super) fn links_of(kind: WatchedKind, namespace: &str, spec: &Value) -> ObjectLinks {
-    let mut used = references::used(kind, namespace, spec);
-    if kind != WatchedKind::ReferenceGrant {
-        used.extend(references::namespaces(namespace, spec, &used));
-    }
-    ObjectLinks {
-        // A policy is stored ahead of its targets, and has a status without them.
-        is_root: kind.is_edge(),
-        parents: references::parents(kind, namespace, spec),
-        references: used,
     }
 }
 

@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use torii_api_types::gateway_api::StatusEvent;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, SERVED, find,
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, find,
 };
 use torii_resource::gateway_api::{GatewayAddress, ParentRef};
 
@@ -19,11 +19,9 @@ use super::forwarder::ObjectRejection;
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, SyncTarget};
 use super::references::{items, parent_key};
-use super::rollouts::add_conditions;
 use super::status_patch::{EntryOwner, StatusPatch};
 use super::{ClassVerdicts, GatewayInfrastructure, GatewayInfrastructures};
 use crate::cluster::WatchScope;
-use crate::rollout::RolloutCondition;
 
 /// Statuses as JSON text, which is a fraction of their decoded size.
 #[derive(Default)]
@@ -110,42 +108,24 @@ impl StatusReports {
         key: &WatchedKey,
         cache: &ClusterCache,
         rejection: Option<&ObjectRejection>,
-        rollout: Option<&RolloutCondition>,
         now: Timestamp,
     ) -> Option<Value> {
         let object = cache.api_object(key).filter(|_| key.kind.has_status())?;
         let mut patch = StatusPatch::new(object, now);
         let rejection = rejection.filter(|rejection| rejection.generation == object.generation);
-        let withheld = rollout.filter(|rollout| rollout.reason.is_withheld());
-        let status = match (withheld, rejection) {
+        let status = match rejection {
             _ if !cache.selection().contains(key) => None,
-            (Some(rollout), _) => {
-                let stable = self.stable(key, object, cache, rollout)?;
-                if !rollout.lacks_stable {
-                    patch.stored_generation = stable.observed_generation;
-                }
-                Some(stable)
-            }
-            (_, Some(rejection)) => Some(self.rejected(key, object, cache, &rejection.message)),
-            _ if object.is_copy() => self.global.get(key),
-            _ => self
+            Some(rejection) => Some(self.rejected(key, object, cache, &rejection.message)),
+            None if object.is_copy() => self.global.get(key),
+            None => self
                 .own
                 .get(key)
                 .filter(|status| status.observed_generation == object.generation),
         };
-        let status = status.map(|mut status| {
-            add_conditions(&mut status.conditions, rollout, &[SERVED]);
-            for parent in &mut status.parents {
-                add_conditions(&mut parent.conditions, rollout, &[SERVED, PROGRAMMED]);
-            }
-            self.explain_unwatched(status, object)
-        });
-        let owner = |reference: &Value| entry_owner(key, reference, cache);
+        let status = status.map(|status| self.explain_unwatched(status, object));
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
-                let mut conditions = vec![self.class_condition(key, cache)?];
-                add_conditions(&mut conditions, rollout, &[]);
-                patch.set_conditions(&conditions);
+                patch.set_conditions(&[self.class_condition(key, cache)?]);
                 let features = SUPPORTED_FEATURES
                     .iter()
                     .map(|name| json!({ "name": name }));
@@ -169,7 +149,9 @@ impl StatusReports {
             }
             WatchedKind::Edge(_) => {
                 let ancestors = status.as_ref().map(|status| &status.parents[..]);
-                patch.set_parents(false, ancestors, owner);
+                patch.set_parents(false, ancestors, |ancestor| {
+                    cache.ancestor_owner(key, ancestor)
+                });
                 if let Some(mut status) = status.filter(|_| cache.writes_conditions(key)) {
                     if !status.parents.is_empty() {
                         status.conditions.clear();
@@ -178,6 +160,15 @@ impl StatusReports {
                 }
             }
             _ => {
+                let is_selected = cache.selection().contains(key);
+                let owner = |reference: &Value| {
+                    let parent = parent_key(reference, &key.namespace);
+                    match parent.and_then(|parent| cache.target_of(&parent)) {
+                        Some(target) if target != cache.target => EntryOwner::Other,
+                        Some(_) if is_selected => EntryOwner::This,
+                        _ => EntryOwner::Nobody,
+                    }
+                };
                 let parents = status.as_ref().map(|status| &status.parents[..]);
                 patch.set_parents(key.kind.is_route(), parents, owner);
             }
@@ -233,26 +224,6 @@ impl StatusReports {
         found.filter(|found| found.uid == gateway.uid && found.generation == gateway.generation)
     }
 
-    /// Returns the status of the stored generation, with an entry for each parent of the current one,
-    /// or `None` if the control plane has not reported it yet.
-    fn stable(
-        &self,
-        key: &WatchedKey,
-        object: &ApiObject,
-        cache: &ClusterCache,
-        rollout: &RolloutCondition,
-    ) -> Option<ObjectStatus> {
-        let mut status = if rollout.lacks_stable {
-            ObjectStatus::default()
-        } else {
-            self.own.get(key)?
-        };
-        status
-            .parents
-            .extend(parent_entries(key, object, cache, &[]));
-        Some(status)
-    }
-
     /// Returns the status of an object whose current generation the control plane did not store.
     fn rejected(
         &self,
@@ -269,8 +240,16 @@ impl StatusReports {
         status.listeners.clear();
         status.conditions = vec![refusal(ACCEPTED, "Invalid"), refusal(PROGRAMMED, "Invalid")];
         if key.kind.is_route() {
-            let conditions = [refusal(ACCEPTED, "UnsupportedValue")];
-            status.parents = parent_entries(key, object, cache, &conditions);
+            let spec: Value = object.spec();
+            let parents = items(&spec["parentRefs"]).filter_map(|reference| {
+                let parent = parent_key(reference, &key.namespace)?;
+                cache.selection().contains(&parent).then_some(ParentStatus {
+                    parent_ref: ParentRef::deserialize(reference).ok()?,
+                    gateway: String::new(),
+                    conditions: vec![refusal(ACCEPTED, "UnsupportedValue")],
+                })
+            });
+            status.parents = parents.collect();
         } else {
             for ancestor in &mut status.parents {
                 ancestor.conditions = vec![refusal(ACCEPTED, "Invalid")];
@@ -278,38 +257,6 @@ impl StatusReports {
         }
         status
     }
-}
-
-/// Returns who writes the status of an object for one parent or ancestor.
-pub(super) fn entry_owner(key: &WatchedKey, reference: &Value, cache: &ClusterCache) -> EntryOwner {
-    if key.kind.is_edge() {
-        return cache.ancestor_owner(key, reference);
-    }
-    let parent = parent_key(reference, &key.namespace);
-    match parent.and_then(|parent| cache.target_of(&parent)) {
-        Some(target) if target != cache.target => EntryOwner::Other,
-        Some(_) if cache.selection().contains(key) => EntryOwner::This,
-        _ => EntryOwner::Nobody,
-    }
-}
-
-/// Returns an entry with `conditions` for each selected parent in a route's spec.
-fn parent_entries(
-    key: &WatchedKey,
-    route: &ApiObject,
-    cache: &ClusterCache,
-    conditions: &[ApiCondition],
-) -> Vec<ParentStatus> {
-    let spec: Value = route.spec();
-    let parents = items(&spec["parentRefs"]).filter_map(|reference| {
-        let parent = parent_key(reference, &key.namespace)?;
-        cache.selection().contains(&parent).then_some(ParentStatus {
-            parent_ref: ParentRef::deserialize(reference).ok()?,
-            gateway: String::new(),
-            conditions: conditions.to_vec(),
-        })
-    });
-    parents.collect()
 }
 
 /// Returns the status of a ListenerSet that claims to be accepted although its Gateway is gone. The

@@ -10,7 +10,6 @@ use torii_resource::gateway_api::{CONTROLLER, GROUP, GatewayAddress};
 
 use super::object::ApiObject;
 use super::references::items;
-use crate::rollout::{NO_STABLE_GENERATION, NOT_ROLLED_OUT, ROLLED_OUT};
 
 /// Limits of the CRDs. One item too many would fail the whole write.
 const MAX_CONDITIONS: usize = 8;
@@ -35,8 +34,6 @@ pub(super) enum EntryOwner {
 pub(super) struct StatusPatch<'a> {
     object: &'a ApiObject,
     before: Value,
-    /// The generation that conditions are about, except for those that a rollout sets.
-    pub(super) stored_generation: i64,
     changed: Map<String, Value>,
     now: Timestamp,
 }
@@ -46,7 +43,6 @@ impl<'a> StatusPatch<'a> {
         Self {
             object,
             before: object.status(),
-            stored_generation: object.generation,
             changed: Map::new(),
             now,
         }
@@ -147,20 +143,14 @@ impl<'a> StatusPatch<'a> {
     /// Returns the conditions that replace those of `before`. Conditions whose type has another
     /// project's domain are kept.
     fn conditions(&self, before: &Value, conditions: &[ApiCondition]) -> Value {
-        let is_withheld = |reason: &str| [NOT_ROLLED_OUT, NO_STABLE_GENERATION].contains(&reason);
+        let generation = self.object.generation;
         let own = conditions.iter().map(|condition| {
-            let generation = if condition.r#type == ROLLED_OUT || is_withheld(&condition.reason) {
-                self.object.generation
-            } else {
-                self.stored_generation
-            };
             let old = items(&before["conditions"]).find(|old| old["type"] == condition.r#type);
             let (old, status) = (old.unwrap_or(&Value::Null), json!(condition.status));
             // The zone waits for acknowledgments, as after its restart. That changes nothing yet.
             let is_pending = [PROGRAMMED, SERVED].contains(&&*condition.r#type)
                 && condition.status == ApiConditionStatus::Unknown
-                && condition.reason == "Pending"
-                && !old["reason"].as_str().is_some_and(is_withheld);
+                && condition.reason == "Pending";
             if is_pending && old["observedGeneration"] == generation {
                 return old.clone();
             }

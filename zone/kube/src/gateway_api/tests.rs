@@ -1,5 +1,4 @@
 mod policies;
-mod rollouts;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -98,7 +97,7 @@ fn report(kind: Kind, id: &str, status: &str) -> StatusReports {
 }
 
 fn patch(reports: &StatusReports, cache: &ClusterCache, key: &WatchedKey) -> Option<Value> {
-    let patch = reports.patch(key, cache, None, None, Timestamp::UNIX_EPOCH);
+    let patch = reports.patch(key, cache, None, Timestamp::UNIX_EPOCH);
     patch.map(|patch| patch["status"].clone())
 }
 
@@ -419,13 +418,8 @@ fn route_status_replaces_only_own_entries_for_its_generation() {
         generation,
         message,
     };
-    let patch = StatusReports::default().patch(
-        &route,
-        &cache,
-        Some(&rejection),
-        None,
-        Timestamp::UNIX_EPOCH,
-    );
+    let patch =
+        StatusReports::default().patch(&route, &cache, Some(&rejection), Timestamp::UNIX_EPOCH);
     let condition = &patch.unwrap()["status"]["parents"][2]["conditions"][0];
     assert!(condition["message"].as_str().unwrap().ends_with("too long"));
 }

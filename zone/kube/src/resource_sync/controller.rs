@@ -15,8 +15,8 @@ use super::state::{ObjectId, StoredResource, SyncState};
 use crate::cluster::{
     BatchQueue, GuardedEvent, Leadership, Role, WatchReadiness, WatchScope, watch_config,
 };
+use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
-use crate::control_plane::{Candidates, ControlPlaneClient};
 use crate::events::EventRecorder;
 use crate::gateway_api::KumaPolicyCheck;
 use crate::{crds, telemetry};
@@ -51,7 +51,6 @@ pub(crate) struct ResourceSyncContext {
 enum SyncEvent {
     Objects(&'static Descriptor, Box<GuardedEvent<DynamicObject>>),
     ControlPlane(MirrorEvent<StoredResource>),
-    Candidates(Candidates<StoredResource>),
     States(ResourceStatusEvent),
 }
 
@@ -82,11 +81,6 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
         move |resource| StoredResource::new(resource, &cluster),
         queue.sink(SyncEvent::ControlPlane),
     ));
-    let cluster = context.origin.cluster.clone();
-    queue.spawn(context.control_plane.clone().watch_candidates(
-        move |resource| StoredResource::new(resource, &cluster),
-        queue.sink(SyncEvent::Candidates),
-    ));
     let evaluated = context
         .kinds
         .iter()
@@ -114,7 +108,6 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
             match event {
                 SyncEvent::Objects(kind, event) => state.on_object_event(kind, *event),
                 SyncEvent::ControlPlane(event) => state.on_control_plane_event(event),
-                SyncEvent::Candidates(candidates) => state.on_candidates(candidates),
                 SyncEvent::States(event) => state.on_states(event, started),
             }
         }

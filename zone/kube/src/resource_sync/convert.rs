@@ -6,16 +6,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use serde_json::{Map, Value, json};
 use torii_resource::format::kubernetes::{CONTROL_PLANE_NAMESPACE, SYSTEM_NAMESPACE};
 use torii_resource::format::{self, ReadOptions, Strictness};
-use torii_resource::gateway_api::label::GENERATION;
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
 use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES, ORIGIN_GLOBAL};
 use torii_resource::meta::label;
 use torii_resource::namespace::NAMESPACES_LABEL;
 use torii_resource::{Descriptor, Kind as _, ParsedResource, ResourceKey, Scope};
 
-use super::served_condition::is_servable;
 use crate::crds;
-use crate::rollout::{RolloutAnnotation, UNSUPPORTED_KIND};
 
 /// Label that records which cluster a resource came from. Used to find orphaned resources after a
 /// restart.
@@ -41,8 +38,6 @@ pub(crate) struct ConvertedObject {
     pub(crate) generation: i64,
     /// `metadata.uid`, which distinguishes the object from earlier ones with the same name.
     pub(crate) uid: String,
-    /// What its annotations ask for.
-    pub(crate) rollout: Option<RolloutAnnotation>,
 }
 
 /// Returns `true` for an object that a Kuma control plane has generated, or copied from the global
@@ -111,16 +106,6 @@ impl ConvertedObject {
             labels.insert(label::NAMESPACE.to_owned(), meta["namespace"].clone());
             labels.insert(label::ENV.to_owned(), ENV_KUBERNETES.into());
         }
-        let generation = meta["generation"].as_i64().unwrap_or_default();
-        let rollout = RolloutAnnotation::parse(
-            |key| meta["annotations"][key].as_str(),
-            meta["namespace"].as_str().unwrap_or(&origin.namespace),
-            (!is_servable(kind)).then_some(UNSUPPORTED_KIND),
-        );
-        // The writer finds a generation's rollout by this label.
-        if matches!(rollout, Some(RolloutAnnotation::Staged(_))) {
-            labels.insert(GENERATION.to_owned(), generation.to_string().into());
-        }
         metadata.insert("labels".to_owned(), json!(labels));
         let mut annotations = to_map(&meta["annotations"]);
         annotations.retain(|key, _| {
@@ -148,8 +133,7 @@ impl ConvertedObject {
         Self {
             document,
             status: object["status"].take(),
-            generation,
-            rollout,
+            generation: meta["generation"].as_i64().unwrap_or_default(),
             uid: meta["uid"].as_str().unwrap_or_default().to_owned(),
         }
     }

@@ -1,17 +1,10 @@
 //! Shows the control plane's state of a resource as the `Served` condition.
 
-use torii_api_types::status::{ResourceStatus, ServedReason, ServedState, has_status};
-use torii_resource::kinds::Mesh;
-use torii_resource::{Descriptor, Kind as _};
+use torii_api_types::status::{ResourceStatus, ServedReason, ServedState};
 
 use crate::conditions::{ConditionStatus, StatusCondition};
 
 pub(super) const SERVED: &str = "Served";
-
-/// Returns `true` if resources of this kind affect proxy configuration.
-pub(super) fn is_servable(kind: &Descriptor) -> bool {
-    has_status(kind.name) && kind.name != Mesh::DESCRIPTOR.name
-}
 
 /// Returns the condition of an object that the control plane rejected.
 pub(super) fn unserved_condition(reason: &'static str) -> StatusCondition {

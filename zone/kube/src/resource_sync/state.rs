@@ -12,14 +12,12 @@ use serde_json::Value;
 use tokio::time::Instant;
 use torii_api_types::status::ResourceStatus;
 use torii_client::ProblemDetails;
-use torii_resource::kinds::{Mesh, Secret, Zone, ZoneIngress};
+use torii_resource::kinds::{Mesh, Zone, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
-use super::tls_secrets::certificates;
+use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::MirrorEvent;
-use crate::control_plane::{Candidates, ControlPlaneClient};
-use crate::rollout::RolloutAnnotation;
 use crate::writer::{ControlPlaneWriter, DesiredState, ResourceObservation, WriteReceipt};
 
 use entry::Entry;
@@ -27,13 +25,11 @@ pub(super) use entry::ObjectId;
 use tracked::TrackedObjects;
 
 /// What [`SyncState`] needs to know about a resource in the control plane.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct StoredResource {
     is_own: bool,
     /// The resource, if it is a ZoneIngress.
     ingress: Option<Value>,
-    /// The names of its Secrets, if it is a MeshGateway.
-    certificates: Vec<String>,
 }
 
 impl StoredResource {
@@ -42,7 +38,6 @@ impl StoredResource {
         Self {
             is_own: resource["labels"][CLUSTER_LABEL] == cluster,
             ingress: (resource["type"] == ZoneIngress::DESCRIPTOR.name).then(|| resource.clone()),
-            certificates: certificates(resource),
         }
     }
 }
@@ -101,10 +96,6 @@ impl SyncState {
     /// Handles a list or a change of the control plane's resources. Follow Meshes too, so that an
     /// object is retried when its Mesh appears or changes.
     pub(crate) fn on_control_plane_event(&mut self, event: MirrorEvent<StoredResource>) {
-        // Proxies serve the stored MeshGateway, even if its object now names other Secrets.
-        for (_, stored) in event.resources.iter().filter(|(_, stored)| stored.is_own) {
-            self.sync_certificates(&stored.certificates);
-        }
         let observed = event.map(|key, stored| ResourceObservation {
             is_own: stored.is_own,
             // Usually the zone has only updated `availableServices`. Reverting that would cause an
@@ -115,21 +106,6 @@ impl SyncState {
             }),
         });
         self.writer.observe(observed, Instant::now());
-    }
-
-    /// Handles a change to any rollout.
-    pub(super) fn on_candidates(&mut self, candidates: Candidates<StoredResource>) {
-        let own = candidates
-            .into_iter()
-            .filter(|(_, candidate)| candidate.is_own);
-        self.writer
-            .observe_candidates(own.map(|(key, _)| key).collect(), Instant::now());
-    }
-
-    fn sync_certificates(&mut self, names: &[String]) {
-        for secret in self.objects.tls_secrets.add_references(names) {
-            self.upsert(&Secret::DESCRIPTOR, secret);
-        }
     }
 
     /// Deletes the orphans that no longer have a reason to be retained.
@@ -160,15 +136,9 @@ impl SyncState {
     /// Tracks a new or changed object, and schedules its write.
     pub(crate) fn upsert(&mut self, kind: &'static Descriptor, object: Value) {
         let id = object_id(kind, &object);
-        let mut converted = ConvertedObject::new(object, kind, &self.objects.origin);
-        if !self.writes_status && converted.rollout.is_some() {
-            let cause = "Torii cannot record a rollout in the status while it replaces Kuma";
-            converted.rollout = Some(RolloutAnnotation::Unsupported(cause));
-        }
+        let converted = ConvertedObject::new(object, kind, &self.objects.origin);
         if let Some(entry) = self.objects.entries.get_mut(&id)
             && entry.converted.document == converted.document
-            && entry.converted.rollout == converted.rollout
-            && (converted.rollout.is_none() || entry.converted.uid == converted.uid)
         {
             // Usually this is the echo of a status update. Secrets have no status subresource, so
             // keep the status from memory.
@@ -214,7 +184,6 @@ impl SyncState {
 
     /// Schedules the cleanup of the resource that an object no longer maps to.
     fn release(&mut self, id: &ObjectId, entry: &Entry) {
-        self.writer.forget_generation(&entry.writer_key(id));
         match &entry.key {
             Some(key) if entry.stored => self.writer.delete(key.clone()),
             // The control plane may have stored the resource and crashed before responding.
@@ -243,11 +212,7 @@ impl SyncState {
             let checked = check(key);
             async move { checked.await.map(|()| document) }
         };
-        let rollout = |key: &ResourceKey| objects.definition(key)?.rollout_request();
-        let report = self
-            .writer
-            .flush(control_plane, desired, rollout, read)
-            .await;
+        let report = self.writer.flush(control_plane, desired, read).await;
         self.write_failed |= report.has_failed;
         let has_results = !report.results.is_empty();
         for (key, result) in report.results {

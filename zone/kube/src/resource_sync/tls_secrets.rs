@@ -50,23 +50,17 @@ impl TlsSecrets {
         self.objects.keys()
     }
 
-    /// Records the [`certificates`] of a MeshGateway, and returns the objects to sync as a result.
-    pub(super) fn add_references(&mut self, names: &[String]) -> Vec<Value> {
-        names
-            .iter()
-            .filter(|name| self.referenced.insert((*name).clone()))
+    /// Records the certificates of a MeshGateway object, and returns the objects to sync as a
+    /// result.
+    pub(super) fn add_references(&mut self, gateway: &Value) -> Vec<Value> {
+        fn items(list: &Value) -> impl Iterator<Item = &Value> {
+            list.as_array().into_iter().flatten()
+        }
+        items(&gateway["spec"]["conf"]["listeners"])
+            .flat_map(|listener| items(&listener["tls"]["certificates"]))
+            .filter_map(|certificate| certificate["secret"].as_str())
+            .filter(|name| self.referenced.insert((*name).to_owned()))
             .filter_map(|name| self.objects.get(name).cloned())
             .collect()
     }
-}
-
-/// Returns the names of the Secrets in the spec of a MeshGateway.
-pub(super) fn certificates(spec: &Value) -> Vec<String> {
-    fn items(list: &Value) -> impl Iterator<Item = &Value> {
-        list.as_array().into_iter().flatten()
-    }
-    items(&spec["conf"]["listeners"])
-        .flat_map(|listener| items(&listener["tls"]["certificates"]))
-        .filter_map(|certificate| Some(certificate["secret"].as_str()?.to_owned()))
-        .collect()
 }

@@ -12,7 +12,6 @@ use super::dry_run::{ControlPlaneChecker, PendingWrite};
 use crate::cluster::WatchScope;
 use crate::gateway_instance::GatewayInstance;
 use crate::resource_sync::{self, ClusterOrigin, ConvertedObject};
-use crate::rollout::{RolloutCondition, STRATEGY_ANNOTATION, UNSUPPORTED_KIND};
 
 /// Validates objects. The accepted kinds depend on whether the control plane is global or a zone.
 #[derive(Clone, Debug)]
@@ -73,10 +72,6 @@ impl AdmissionValidator {
         let object = json!(object);
         warnings.extend(self.scope.refusal_in(&object["spec"]));
         if kind.kind == GatewayInstance::KIND {
-            if object["metadata"]["annotations"][STRATEGY_ANNOTATION].is_string() {
-                let message = RolloutCondition::unsupported(UNSUPPORTED_KIND).message;
-                warnings.push(format!("{STRATEGY_ANNOTATION}: {message}"));
-            }
             return self.validate_instance(object).map(|()| None);
         }
         if kind.group == EDGE_GROUP && EDGE_KINDS.contains(&&*kind.kind) {

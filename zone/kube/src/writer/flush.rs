@@ -10,13 +10,9 @@ use torii_resource::{Outcome, ResourceKey};
 
 use super::state::{ControlPlaneWriter, DesiredState, Failure};
 use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
-use crate::rollout::{RolloutRequest, RolloutSettings};
 
 /// Maximum number of documents that are read at the same time.
 const MAX_CONCURRENT_READS: usize = 32;
-/// Maximum number of staging requests per flush. Each annotation value needs its own, and one namespace
-/// must not delay the endpoints of others.
-const MAX_STAGING_REQUESTS: usize = 4;
 
 /// A document that the control plane has stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,13 +37,11 @@ impl ControlPlaneWriter {
     /// not delay the next change. Call it after events, and at [`Self::deadline`].
     ///
     /// `read` returns the document of a resource that is [`Present`](DesiredState::Present), or
-    /// `None` if its object has just been deleted. Documents are not kept. `rollout` returns the
-    /// request of an annotated object, whose document has a result only once it is stored or rejected.
+    /// `None` if its object has just been deleted. Documents are not kept.
     pub(crate) async fn flush<F, E: Display>(
         &mut self,
         client: &ControlPlaneClient,
         desired: impl Fn(&ResourceKey) -> DesiredState,
-        rollout: impl Fn(&ResourceKey) -> Option<RolloutRequest>,
         read: impl Fn(ResourceKey) -> F,
     ) -> FlushReport
     where
@@ -57,24 +51,11 @@ impl ControlPlaneWriter {
         let now = Instant::now();
         let mut report = FlushReport::default();
         self.plan(now, desired);
-        let mut staged = 0;
-        while staged < MAX_STAGING_REQUESTS
-            && let Some(keys) = self.next_writes(now)
-        {
-            let (keys, settings) = self.select_request(keys, &rollout, now);
-            staged += usize::from(settings.is_some());
+        while let Some(keys) = self.next_writes(now) {
             let (keys, documents) = self.read_documents(&keys, &read, now).await;
             if !keys.is_empty() {
-                self.write(client, keys, &documents, settings, now, &mut report)
-                    .await;
+                self.write(client, keys, &documents, now, &mut report).await;
             }
-        }
-        if self.needs_rollouts(now)
-            && let Err(error) = self.follow_rollouts(client, now).await
-        {
-            tracing::warn!(%error, "failed to follow rollouts; retrying");
-            self.on_rollouts_failed(now);
-            report.has_failed = true;
         }
         self.send_deletions(client, now, &mut report).await;
         report
@@ -117,30 +98,18 @@ impl ControlPlaneWriter {
         client: &ControlPlaneClient,
         keys: Vec<ResourceKey>,
         documents: &[Value],
-        settings: Option<RolloutSettings>,
         now: Instant,
         report: &mut FlushReport,
     ) {
-        let result = match &settings {
-            Some(settings) => client.stage(documents, settings).await,
-            None => client.write(documents).await,
-        };
-        let error = match result {
+        let error = match client.write(documents).await {
             Ok(applied) => {
                 let revision = applied.revision.0;
-                match settings {
-                    Some(_) => self.on_accepted(&keys),
-                    None => self.on_written(&keys, revision),
-                }
-                for document in &applied.documents {
-                    let outcome = document.outcome;
-                    if let Some(key) = keys.get(document.document)
-                        && (settings.is_none() || self.on_staged(key, outcome, revision, now))
-                    {
-                        let receipt = WriteReceipt { revision, outcome };
-                        report.results.push((key.clone(), Ok(receipt)));
-                    }
-                }
+                self.on_written(&keys, revision);
+                let results = applied.documents.iter().filter_map(|document| {
+                    let (key, outcome) = (keys.get(document.document)?, document.outcome);
+                    Some((key.clone(), Ok(WriteReceipt { revision, outcome })))
+                });
+                report.results.extend(results);
                 return;
             }
             Err(error) => error,
@@ -150,9 +119,6 @@ impl ControlPlaneWriter {
             (Some(problem), [key]) => {
                 if is_new {
                     tracing::warn!(resource = %key, %error, "control plane rejected object");
-                }
-                if settings.is_some() {
-                    self.on_staging_refused(key, &problem.summary(), now);
                 }
                 report.results.push((key.clone(), Err(problem.clone())));
             }
@@ -165,24 +131,6 @@ impl ControlPlaneWriter {
                 report.has_failed = true;
             }
         }
-    }
-
-    async fn follow_rollouts(
-        &mut self,
-        client: &ControlPlaneClient,
-        now: Instant,
-    ) -> Result<(), ControlPlaneError> {
-        let list = client.rollouts().await?;
-        for rollout in self.orphaned_rollouts(&list) {
-            client.supersede_rollout(rollout).await?;
-            tracing::info!(rollout, "ended the rollout of a deleted or replaced object");
-        }
-        for rollout in self.outdated_rollouts(&list) {
-            client.abort_rollout(rollout).await?;
-            tracing::warn!(rollout, "aborted a rollout that was rolled back before");
-        }
-        self.on_rollouts(&list, now);
-        Ok(())
     }
 
     async fn send_deletions(

@@ -1,7 +1,6 @@
 //! Decides which requests to send, and when. Uses no I/O and no clock.
 
 mod order;
-mod rollouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -126,9 +125,6 @@ pub(crate) struct ControlPlaneWriter {
     /// One invalid document fails its whole request. Halving the size after a failure and doubling
     /// it after a success isolates that document in a logarithmic number of requests.
     batch_size: usize,
-    /// Whether the control plane's resources have been listed.
-    has_listed: bool,
-    rollouts: rollouts::Rollouts,
 }
 
 impl ControlPlaneWriter {
@@ -147,8 +143,6 @@ impl ControlPlaneWriter {
             writes: Queue::default(),
             deletions: Queue::default(),
             batch_size: MAX_BATCH_SIZE,
-            has_listed: false,
-            rollouts: rollouts::Rollouts::default(),
         }
     }
 
@@ -205,7 +199,6 @@ impl ControlPlaneWriter {
     /// Checks every resource. Changes may have been missed, and this may be another store with
     /// lower revisions.
     fn on_listed(&mut self, resources: Vec<(ResourceKey, ResourceObservation)>) {
-        self.has_listed = true;
         for record in self.records.values_mut() {
             (record.is_own, record.revision) = (false, 0);
         }
@@ -285,8 +278,7 @@ impl ControlPlaneWriter {
         let request = self.writes.ready_at(now);
         let request = request.or_else(|| self.deletions.ready_at(now));
         let timer = self.timers.first().map(|(at, _)| *at);
-        let all = [unplanned, request, timer, self.rollouts.list_at];
-        all.into_iter().flatten().min()
+        [unplanned, request, timer].into_iter().flatten().min()
     }
 
     /// Returns whether nothing is left to do, apart from retrying what the control plane rejected.
@@ -313,15 +305,13 @@ impl ControlPlaneWriter {
             let record = self.records.entry(key.clone()).or_default();
             let state = desired(&key);
             record.must_delete &= state != DesiredState::Present;
-            self.rollouts.on_planned(&key, state, record.is_own, now);
-            let is_forwarded = record.is_own || self.rollouts.is_candidate(&key);
             if state == DesiredState::Present {
                 self.deletions.remove(&(position, key.clone()));
                 self.writes.keys.insert((position, key));
             } else if record.must_delete || record.is_own && state == DesiredState::Absent {
                 self.writes.remove(&(position, key.clone()));
                 self.deletions.keys.insert((position, key));
-            } else if is_forwarded && state == DesiredState::Unknown {
+            } else if record.is_own {
                 self.dequeue(&key);
                 self.retained.insert(key);
             } else {
@@ -335,30 +325,15 @@ impl ControlPlaneWriter {
     /// [`Self::on_written`], [`Self::on_write_failed`] or [`Self::dequeue`].
     pub(super) fn next_writes(&self, now: Instant) -> Option<Vec<ResourceKey>> {
         self.writes.ready_at(now).filter(|at| *at <= now)?;
-        let mut keys = Vec::from_iter(self.unstaged_writes().take(self.batch_size).cloned());
-        if keys.is_empty() {
-            let staged = self.writes.keys.iter().take(self.batch_size);
-            keys.extend(staged.map(|(_, key)| key.clone()));
-        }
-        Some(keys)
-    }
-
-    /// Returns the queued writes that are plain, or not yet known to be staged.
-    fn unstaged_writes(&self) -> impl Iterator<Item = &ResourceKey> {
-        let keys = self.writes.keys.iter().map(|(_, key)| key);
-        keys.filter(|key| !self.rollouts.staging.contains(key))
-    }
-
-    /// Handles a successful request that writes or stages documents.
-    pub(super) fn on_accepted(&mut self, keys: &[ResourceKey]) {
-        self.batch_size = (2 * self.batch_size).min(MAX_BATCH_SIZE);
-        keys.iter().for_each(|key| self.dequeue(key));
+        let keys = self.writes.keys.iter().take(self.batch_size);
+        Some(keys.map(|(_, key)| key.clone()).collect())
     }
 
     /// Handles a successful write request. `revision` includes it.
     pub(super) fn on_written(&mut self, keys: &[ResourceKey], revision: u64) {
-        self.on_accepted(keys);
+        self.batch_size = (2 * self.batch_size).min(MAX_BATCH_SIZE);
         for key in keys {
+            self.dequeue(key);
             let record = self.records.entry(key.clone()).or_default();
             (record.is_own, record.revision, record.failures) = (true, revision, 0);
         }
@@ -384,13 +359,13 @@ impl ControlPlaneWriter {
         }
     }
 
-    /// Returns resources of one kind that can be deleted concurrently. Deletions wait for plain writes,
+    /// Returns resources of one kind that can be deleted concurrently. Deletions wait for writes,
     /// which may remove the last reference to them.
     pub(super) fn next_deletions(
         &self,
         now: Instant,
     ) -> Option<(&'static Descriptor, Vec<ResourceKey>)> {
-        let is_ready = |at: &Instant| *at <= now && self.unstaged_writes().next().is_none();
+        let is_ready = |at: &Instant| *at <= now && self.writes.keys.is_empty();
         self.deletions.ready_at(now).filter(is_ready)?;
         let (last, _) = self.deletions.keys.last()?;
         let keys = self.deletions.keys.iter().rev().take(MAX_DELETIONS);
@@ -428,7 +403,6 @@ impl ControlPlaneWriter {
 
     /// Cancels the request for a resource, and any later one.
     pub(super) fn dequeue(&mut self, key: &ResourceKey) {
-        self.rollouts.staging.remove(key);
         self.cancel_timer(key);
         if let Some(position) = self.position(key) {
             let queued = (position, key.clone());

@@ -116,11 +116,6 @@ fn parameters<'a>(
     batch: &'a ParsedBatch,
 ) -> Result<RolloutRequest<'a>, Problem> {
     let parameter = |name| request.parameter(name).filter(|value| !value.is_empty());
-    let permissions = request.permissions();
-    if parameter("namespace").is_some() && !permissions.is_admin() {
-        let hint = "only an admin may set the parameter namespace: remove it";
-        return Err(permissions.denied("join a rollout", hint).into());
-    }
     if super::parse_flag(request, "dryRun")? {
         let reason = "is not supported for a rollout: use POST /torii/plan";
         return Err(Problem::invalid_field(TITLE, "dryRun", reason));
@@ -134,7 +129,6 @@ fn parameters<'a>(
         name: format!("r-{:08x}", uuid::Uuid::new_v4().as_fields().0),
         strategy: parameter("strategy"),
         expected: expected.map_err(|reason| Problem::invalid_field(TITLE, "expect", reason))?,
-        namespace: parameter("namespace").unwrap_or_default(),
         owner: batch.owner.as_ref(),
     })
 }

@@ -147,14 +147,14 @@ impl ClusterCache {
         &self,
         key: &WatchedKey,
         gateway: &ApiObject,
-        sets: &[ApiObject],
+        sets: &[&ApiObject],
     ) -> Vec<GatewayPort> {
         let targets = self.port_targets_of(key, gateway);
         let mut ports = Vec::new();
         for target in targets.filter(|target| target.failover_port.is_none()) {
             let section = target.reference.section_name.as_deref();
             let sets = sets.iter().filter(|_| section.is_none());
-            for owner in sets.chain([gateway]) {
+            for owner in sets.chain([&gateway]) {
                 let spec: Value = owner.spec();
                 let is_selected = |port: &&GatewayPort| {
                     items(&spec["listeners"]).any(|listener| {

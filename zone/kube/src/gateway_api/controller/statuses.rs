@@ -1,7 +1,9 @@
 //! Schedules and sends the controller's status writes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::Patch;
 use kube::core::DynamicObject;
 use kube::{Api, Client};
@@ -12,7 +14,6 @@ use super::Controller;
 use crate::cluster::{ApiError, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, patch_params};
 use crate::gateway_api::key::{WatchedKey, WatchedKind};
 use crate::gateway_api::references::items;
-use crate::gateway_api::rollouts::{self, RolloutTransition};
 
 /// Time for which the changes to a status are collected. A route is usually accepted and served
 /// within it, which then takes one write.
@@ -48,29 +49,36 @@ impl Controller {
             else {
                 return;
             };
-            if let Some(patch) = self.status_patch(&key) {
+            let rejection = self.rejections.get(&key);
+            if let Some(patch) = self
+                .reports
+                .patch(&key, &self.cache, rejection, clock::now())
+            {
                 let (client, events) = (self.context.client.clone(), self.context.events.clone());
-                let transition = RolloutTransition::of(&key, &patch, &self.cache);
+                let restriction = self
+                    .cache
+                    .api_object(&key)
+                    .filter(|_| key.kind.is_restriction());
+                let transition = restriction.map(|object| {
+                    (
+                        reference(&key, &object.uid),
+                        refusals(&object.status()),
+                        refusals(&patch["status"]),
+                    )
+                });
                 self.status_writes.spawn(async move {
                     let result = write_status(client, &key, patch).await;
-                    if let (Ok(()), Some(transition), Some(events)) = (&result, transition, events)
+                    if let (Ok(()), Some((object, before, after)), Some(events)) =
+                        (&result, transition, events)
                     {
-                        transition.record(&events);
+                        for (reason, message) in after.difference(&before) {
+                            events.record(&object, true, reason, message);
+                        }
                     }
                     (key, result)
                 });
             }
         }
-    }
-
-    fn status_patch(&self, key: &WatchedKey) -> Option<Value> {
-        let rollout = match rollouts::request(key, &self.cache) {
-            Some(request) => Some(self.writer.rollout_condition(&key.resource()?, &request)?),
-            None => None,
-        };
-        let rejection = self.rejections.get(key);
-        self.reports
-            .patch(key, &self.cache, rejection, rollout.as_ref(), clock::now())
     }
 
     pub(super) fn on_status_written(&self, key: WatchedKey, result: Result<(), ApiError>) {
@@ -94,4 +102,26 @@ async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<
     api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))
         .await?;
     Ok(())
+}
+
+/// Returns the reason and the message of each `Accepted=False` in the status of a policy.
+fn refusals(status: &Value) -> BTreeSet<(String, String)> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let conditions = items(&status["ancestors"]).flat_map(|own| items(&own["conditions"]));
+    let refused = conditions.filter(|own| own["type"] == "Accepted" && own["status"] == "False");
+    refused
+        .map(|own| (text(&own["reason"]), text(&own["message"])))
+        .collect()
+}
+
+fn reference(key: &WatchedKey, uid: &str) -> ObjectReference {
+    let resource = key.kind.api_resource(key.kind.version());
+    ObjectReference {
+        api_version: Some(resource.api_version),
+        kind: Some(resource.kind),
+        namespace: (!key.namespace.is_empty()).then(|| key.namespace.to_string()),
+        name: Some(key.name.to_string()),
+        uid: Some(uid.to_owned()),
+        ..ObjectReference::default()
+    }
 }

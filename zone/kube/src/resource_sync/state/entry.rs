@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Value, json};
-use torii_api_types::status::{ResourceStatus, ServedState};
+use torii_api_types::status::{ResourceStatus, ServedState, has_status};
 use torii_client::ProblemDetails;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
@@ -13,13 +13,8 @@ use crate::mesh_ca::ca_condition;
 use crate::resource_sync::api_resource;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
-use crate::resource_sync::served_condition::{
-    SERVED, is_servable, served_condition, unserved_condition,
-};
-use crate::rollout::{ROLLED_OUT, RolloutCondition, RolloutReason, RolloutRequest};
+use crate::resource_sync::served_condition::{SERVED, served_condition, unserved_condition};
 use crate::writer::WriteReceipt;
-
-const ACCEPTED: &str = "Accepted";
 
 /// Kind, namespace and name of an object.
 pub(crate) type ObjectId = (&'static str, String, String);
@@ -88,16 +83,9 @@ impl Entry {
         [Secret::DESCRIPTOR.name, GlobalSecret::DESCRIPTOR.name].contains(&self.kind.name)
     }
 
-    /// Returns the request of an annotated object.
-    pub(super) fn rollout_request(&self) -> Option<RolloutRequest> {
-        let object = &self.converted;
-        let conditions = object.status["conditions"].as_array().into_iter().flatten();
-        Some(RolloutRequest {
-            annotation: object.rollout.clone()?,
-            uid: object.uid.clone(),
-            generation: object.generation,
-            recorded: RolloutCondition::recorded(conditions, object.generation),
-        })
+    /// Returns `true` if resources of this kind affect proxy configuration.
+    fn is_servable(&self) -> bool {
+        has_status(self.kind.name) && self.kind.name != Mesh::DESCRIPTOR.name
     }
 
     /// Returns `true` if the object has a `Served` condition for its current generation and revision.
@@ -128,31 +116,9 @@ impl Entry {
         &self,
         state: Option<&ResourceStatus>,
         hint: &str,
-        rollout: Option<&RolloutCondition>,
         now: Timestamp,
     ) -> Value {
-        let mut updates = rollout.map_or_else(Vec::new, |rollout| rollout.conditions(&[SERVED]));
-        let reason = rollout.map(|rollout| rollout.reason);
-        let mut patch =
-            if reason.is_some_and(|own| own.is_withheld() && own != RolloutReason::Refused) {
-                updates.push(accepted());
-                let conditions = &self.converted.status["conditions"];
-                json!({ "revision": null, "served": null, "conditions": conditions })
-            } else {
-                self.status_of_write(state, hint, now)
-            };
-        if let Some(conditions) = patch.get_mut("conditions") {
-            if let Some(all) = conditions.as_array_mut().filter(|_| rollout.is_none()) {
-                all.retain(|condition| condition["type"] != ROLLED_OUT);
-            }
-            patch["conditions"] =
-                merge_conditions(&patch, &updates, self.converted.generation, now);
-        }
-        patch
-    }
-
-    /// Returns the status after the last write, which is empty if that has no result yet.
-    fn status_of_write(&self, state: Option<&ResourceStatus>, hint: &str, now: Timestamp) -> Value {
+        const ACCEPTED: &str = "Accepted";
         let (generation, status) = (self.converted.generation, &self.converted.status);
         if let Some(problem) = &self.rejection {
             let reason = match problem.status {
@@ -167,21 +133,26 @@ impl Entry {
                 reason,
                 problem.summary(),
             )];
-            updates.extend(is_servable(self.kind).then(|| unserved_condition(reason)));
+            updates.extend(self.is_servable().then(|| unserved_condition(reason)));
             let conditions = merge_conditions(status, &updates, generation, now);
             return json!({ "served": null, "conditions": conditions });
         }
         let Some(revision) = self.revision else {
             return json!({});
         };
-        let mut updates = vec![accepted()];
+        let mut updates = vec![StatusCondition::new(
+            ACCEPTED,
+            ConditionStatus::True,
+            ACCEPTED,
+            "",
+        )];
         if let Some(state) = state.filter(|_| self.kind.name == Mesh::DESCRIPTOR.name) {
             updates.extend(ca_condition(&state.problems, &state.resource.name, status));
         }
         let mut patch = json!({ "revision": revision });
         // A wait for acknowledgments, as after a restart of the zone, changes nothing yet.
         let is_pending = state.is_none_or(|state| state.state == ServedState::Pending);
-        if is_servable(self.kind) && !(is_pending && self.has_current_condition()) {
+        if self.is_servable() && !(is_pending && self.has_current_condition()) {
             let mut condition = served_condition(state);
             condition.message += hint;
             patch["served"] = state
@@ -192,8 +163,4 @@ impl Entry {
         patch["conditions"] = merge_conditions(status, &updates, generation, now);
         patch
     }
-}
-
-fn accepted() -> StatusCondition {
-    StatusCondition::new(ACCEPTED, ConditionStatus::True, ACCEPTED, "")
 }

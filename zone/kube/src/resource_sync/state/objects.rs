@@ -11,7 +11,6 @@ use super::entry::ObjectId;
 use crate::cluster::{Guarded, GuardedEvent, namespaced_name};
 use crate::resource_sync::convert::is_generated_by_kuma;
 use crate::resource_sync::secret_type::{MESH_SECRET_TYPE, TLS_SECRET_TYPE};
-use crate::resource_sync::tls_secrets::certificates;
 
 const SECRET: &Descriptor = &Secret::DESCRIPTOR;
 
@@ -55,7 +54,9 @@ impl SyncState {
                     return self.on_deleted(kind, &id);
                 }
                 if kind.name == MeshGateway::DESCRIPTOR.name {
-                    self.sync_certificates(&certificates(&object["spec"]));
+                    for secret in self.objects.tls_secrets.add_references(&object) {
+                        self.upsert(SECRET, secret);
+                    }
                 }
                 if kind.name == SECRET.name {
                     self.on_secret(&id, object);

@@ -54,9 +54,6 @@ impl SyncState {
 
     /// Returns the objects whose status is due for an update.
     pub(crate) fn take_stale_statuses(&mut self, now: Instant) -> Vec<ObjectId> {
-        for key in self.writer.take_rollout_changes() {
-            self.new_results.extend(self.objects.objects_of(&key));
-        }
         for id in std::mem::take(&mut self.new_results) {
             self.schedule_status(id, now + WRITE_DELAY);
         }
@@ -74,16 +71,6 @@ impl SyncState {
     ) -> Vec<(ObjectId, ApiError)> {
         let (mut updates, mut failed) = (Vec::new(), Vec::new());
         for id in objects {
-            let request = self.objects.entries.get(&id).and_then(|entry| {
-                let (request, key) = (entry.rollout_request()?, entry.writer_key(&id));
-                // Another object with the same resource only reports the conflict.
-                (self.objects.objects_of(&key).first() == Some(&id)).then_some((key, request))
-            });
-            let rollout = match request.map(|(key, own)| self.writer.rollout_condition(&key, &own))
-            {
-                Some(None) => continue,
-                known => known.flatten(),
-            };
             let Some(entry) = self.objects.entries.get_mut(&id) else {
                 continue;
             };
@@ -102,10 +89,10 @@ impl SyncState {
                 }
                 None => String::new(),
             };
-            let status = entry.build_status(state, &hint, rollout.as_ref(), now);
+            let status = entry.build_status(state, &hint, now);
             if entry.is_secret() || !self.writes_status {
                 // Core Secrets have no status subresource, so a rejection is reported as an Event.
-                if entry.rejection.is_some() || rollout.is_some() {
+                if entry.rejection.is_some() {
                     events.record_transitions(
                         &entry.involved_object(&id),
                         &entry.converted.status,

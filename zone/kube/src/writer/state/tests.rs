@@ -1,5 +1,4 @@
 mod convergence;
-mod rollouts;
 
 use std::cell::Cell;
 
