@@ -117,6 +117,8 @@ struct Service {
     processes: Processes,
     global: Option<Server>,
     zone: Option<Server>,
+    /// Set if the host has joined as one proxy.
+    proxy: Option<Server>,
     /// Whether the data directory was empty. A process that fails then ends the service.
     is_new: bool,
     terminal: Terminal,
@@ -153,7 +155,12 @@ impl Run {
         };
         let stop = async {
             proxies.stop().await;
-            for server in service.zone.iter().chain(&service.global) {
+            for server in service
+                .proxy
+                .iter()
+                .chain(&service.zone)
+                .chain(&service.global)
+            {
                 server.stop().await;
             }
         };
@@ -236,6 +243,10 @@ impl Run {
         Ok(Service {
             global: processes.global(&host),
             zone: processes.zone(&host),
+            proxy: match &host.role {
+                Role::Joined(JoinRole::Proxy(proxy)) => Some(processes.proxy(proxy)?),
+                _ => None,
+            },
             host,
             processes,
             is_new,
@@ -260,10 +271,10 @@ impl Service {
         proxies: &mut Proxies<'_>,
         source: Option<&Source>,
     ) -> Result<Exit, Failure> {
+        if let Some(proxy) = &self.proxy {
+            return self.run_alone(proxy).await;
+        }
         let never = match (&self.host.role, &self.global, &self.zone) {
-            (Role::Joined(JoinRole::Proxy(proxy)), ..) => {
-                return self.run_alone(&self.processes.proxy(proxy)?).await;
-            }
             (Role::First(name), Some(global), Some(zone)) => tokio::select! {
                 never = self.supervise(global) => never?,
                 never = self.manage(name, source) => never?,
