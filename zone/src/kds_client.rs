@@ -51,7 +51,7 @@ use crate::metrics;
 use crate::problem::problem;
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::inventory::ProxyInventory;
-use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::rejections::RejectedProxies;
 use crate::storage::replica;
 use ingest::PendingFenceState;
 use liveness::{Liveness, SilenceLimits};
@@ -206,8 +206,8 @@ pub(crate) struct KdsClient {
     pub(crate) queries: ProxyQueryHandler,
     /// Tokens that prove to the global that this zone runs proxies of a mesh.
     pub(crate) attestation_tokens: AttestationTokens,
-    /// Proxies rejected for a duplicate name.
-    pub(crate) name_conflicts: NameConflicts,
+    /// Rejected proxies without a row in status.
+    pub(crate) rejections: RejectedProxies,
     pub(crate) traffic: crate::traffic::TrafficCounters,
     pub(crate) server_info: Arc<ServerInfo>,
     /// Identifies this process, so that the global can detect two zones with the same name.

@@ -71,7 +71,7 @@ use crate::proxies::bootstrap::{self, Bootstrap};
 use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
-use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::rejections::RejectedProxies;
 use crate::proxies::token_exchange::TokenExchange;
 use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
@@ -447,7 +447,7 @@ impl Components {
             gateway_api,
             queries,
             attestation_tokens: AttestationTokens::default(),
-            name_conflicts: NameConflicts::default(),
+            rejections: RejectedProxies::default(),
             traffic,
             instance: Arc::new(ZoneInstanceId {
                 instance: server_info.instance_id.clone(),
@@ -517,7 +517,7 @@ impl Components {
             inventory: kds_client.inventory,
             gateway_api: kds_client.gateway_api,
             kds_status: kds_client.status,
-            name_conflicts: kds_client.name_conflicts,
+            rejections: kds_client.rejections,
             reconnect: kds_client.reconnect,
             reconcile_status: self.reconcile_status.clone(),
             audit_log: self.audit_log.clone(),
@@ -575,7 +575,7 @@ impl Components {
             disconnects: self.disconnects.clone(),
             advertised_services: self.advertised_services.clone(),
             attestation_tokens: self.kds_client.attestation_tokens.clone(),
-            name_conflicts: self.kds_client.name_conflicts.clone(),
+            rejections: self.kds_client.rejections.clone(),
         };
         admission.start_grace_periods();
         if may_lack_state {

@@ -33,7 +33,7 @@ use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::authn::AuthenticatedProxy;
 use crate::proxies::grace_period::DisconnectTracker;
-use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::rejections::RejectedProxies;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::replica;
@@ -93,7 +93,7 @@ impl TestZone {
             disconnects: DisconnectTracker::default(),
             advertised_services: advertised_services.clone(),
             attestation_tokens: AttestationTokens::default(),
-            name_conflicts: NameConflicts::default(),
+            rejections: RejectedProxies::default(),
         };
         let deregistration = DeregistrationReconciler {
             disconnects: admission.disconnects.clone(),

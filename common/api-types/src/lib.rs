@@ -8,6 +8,7 @@
 
 pub mod access;
 pub mod adoption;
+pub mod agent;
 pub mod audit;
 pub mod batch;
 pub mod ca;

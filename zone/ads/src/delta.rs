@@ -41,8 +41,14 @@ impl XdsProtocol for Delta {
         }
     }
 
-    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage {
+    fn encode_response(
+        &mut self,
+        response: SessionResponse,
+        identifier: &str,
+        version: String,
+    ) -> FramedMessage {
         let head = DeltaDiscoveryResponse {
+            system_version_info: version,
             removed_resources: response.removals.iter().map(ToString::to_string).collect(),
             type_url: response.type_url.as_str().to_owned(),
             nonce: response.nonce.to_string(),
@@ -145,7 +151,7 @@ mod tests {
             removals: vec![Arc::from("gone"), Arc::from("away")],
             full_set: None,
         };
-        let framed = Delta.encode_response(response, "zone");
+        let framed = Delta.encode_response(response, "zone", "7".to_owned());
         let decoded = DeltaDiscoveryResponse::decode(framed.message()).unwrap();
         let resources = upserts.iter().map(|resource| Resource {
             name: resource.name.clone(),
@@ -154,6 +160,7 @@ mod tests {
             ..Resource::default()
         });
         let expected = DeltaDiscoveryResponse {
+            system_version_info: "7".to_owned(),
             resources: resources.collect(),
             removed_resources: vec!["gone".to_owned(), "away".to_owned()],
             type_url: TypeUrl::Route.as_str().to_owned(),

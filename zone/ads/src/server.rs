@@ -105,6 +105,11 @@ pub trait Admission: Send + Sync + 'static {
         principal: Self::Principal,
         first: &FirstRequest,
     ) -> impl Future<Output = Result<ProxyStream, Status>> + Send;
+
+    /// Returns the `system_version_info` of a delta response that is sent now.
+    fn version(&self) -> String {
+        String::new()
+    }
 }
 
 impl<A: Admission> Admission for Arc<A> {
@@ -112,6 +117,10 @@ impl<A: Admission> Admission for Arc<A> {
 
     fn authenticate(&self, head: &Parts) -> Result<A::Principal, Status> {
         (**self).authenticate(head)
+    }
+
+    fn version(&self) -> String {
+        (**self).version()
     }
 
     fn admit(
@@ -242,7 +251,7 @@ struct AdmittedStream<W: XdsProtocol> {
 
 impl<A: Admission> Shared<A> {
     async fn serve<W: XdsProtocol>(
-        &self,
+        self: &Arc<Self>,
         principal: A::Principal,
         inbound: Streaming<W::Request>,
         outbound: ResponseSender,
@@ -261,7 +270,7 @@ impl<A: Admission> Shared<A> {
     /// Reads the first request and admits the proxy. Returns `None` if the client has already
     /// closed the stream.
     async fn admit_stream<W: XdsProtocol>(
-        &self,
+        self: &Arc<Self>,
         principal: A::Principal,
         mut inbound: Streaming<W::Request>,
         outbound: ResponseSender,
@@ -302,6 +311,10 @@ impl<A: Admission> Shared<A> {
             desired,
             reporter,
             identifier: Arc::clone(&self.identifier),
+            version: {
+                let shared = Arc::clone(self);
+                Box::new(move || shared.admission.version())
+            },
             node_id: first.node_id,
             warming_timeout: self.warming_timeout,
             shutdown: self.shutdown.clone(),

@@ -81,7 +81,12 @@ impl XdsProtocol for Sotw {
         request
     }
 
-    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage {
+    fn encode_response(
+        &mut self,
+        response: SessionResponse,
+        identifier: &str,
+        _: String,
+    ) -> FramedMessage {
         FramedMessage::encode(&self.build_response(response, identifier))
     }
 }

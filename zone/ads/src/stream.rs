@@ -42,7 +42,12 @@ pub(crate) trait XdsProtocol: Default + Send + 'static {
     /// Converts a request to the variant-independent form.
     fn decode_request(&mut self, type_url: TypeUrl, message: Self::Request) -> SessionRequest;
     /// Encodes and frames a response.
-    fn encode_response(&mut self, response: SessionResponse, identifier: &str) -> FramedMessage;
+    fn encode_response(
+        &mut self,
+        response: SessionResponse,
+        identifier: &str,
+        version: String,
+    ) -> FramedMessage;
 }
 
 /// Time to wait for the inbound half of a stream to close after the outbound half has closed.
@@ -60,6 +65,8 @@ pub(crate) struct StreamDriver<W: XdsProtocol> {
     pub(crate) desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
     pub(crate) reporter: ProxyReporter,
     pub(crate) identifier: Arc<str>,
+    /// See [`Admission::version`](crate::Admission::version).
+    pub(crate) version: Box<dyn Fn() -> String + Send + Sync>,
     pub(crate) node_id: String,
     pub(crate) warming_timeout: Duration,
     pub(crate) shutdown: CancellationToken,
@@ -255,7 +262,11 @@ impl<W: XdsProtocol> StreamDriver<W> {
                         node = %self.node_id, type_url = %response.type_url, nonce = response.nonce,
                         upserts = response.upserts.len(), removals = response.removals.len(), "response",
                     );
-                    let message = state.protocol.encode_response(response, &self.identifier);
+                    let message = state.protocol.encode_response(
+                        response,
+                        &self.identifier,
+                        (self.version)(),
+                    );
                     self.send(message).await?;
                 }
                 SessionAction::SetTimer(timer) => {

@@ -123,6 +123,15 @@ pub struct AgentFlags {
     #[arg(long, value_name = "DIR", env = "TORII_DP_STATE_DIR")]
     pub(crate) state_dir: Option<PathBuf>,
 
+    /// Do not start from a saved configuration that the zone last confirmed longer ago than this
+    #[arg(
+        long,
+        value_name = "DURATION",
+        env = "TORII_DP_MAX_SAVED_AGE",
+        default_value = "720h"
+    )]
+    pub(crate) max_saved_age: DurationArg,
+
     /// Memory for this process and Envoy, in MiB. Near the limit, a gateway, ingress or egress sheds
     /// load. 0 sets no limit [default: the limit of the cgroup]
     #[arg(long, value_name = "MIB", env = "TORII_DP_MEMORY_LIMIT")]

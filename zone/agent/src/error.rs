@@ -56,6 +56,11 @@ pub enum DataplaneError {
         /// The error or unexpected output.
         reason: String,
     },
+    /// The zone has revoked the token of the running proxy.
+    #[error(
+        "the proxy's token was revoked, so it has stopped: put a new one into --dataplane-token-file, and start it again"
+    )]
+    Revoked,
     /// The zone rejected the proxy permanently.
     #[error("the zone at {address} rejected the proxy ({status}): {reason}")]
     Rejected {

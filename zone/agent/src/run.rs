@@ -33,7 +33,8 @@ impl AgentFlags {
     /// Runs one Envoy until it exits or `control` stops it, and returns its exit code.
     ///
     /// # Errors
-    /// Fails if a flag is invalid, the zone provides no bootstrap, or Envoy cannot be started.
+    /// Fails if a flag is invalid, the zone provides no bootstrap, Envoy cannot be started, or the token
+    /// is revoked.
     pub(crate) async fn run_worker(self, mut control: Control) -> Result<u8, DataplaneError> {
         let stopped = async {
             let stops = [Command::Drain, Command::HandOver, Command::Kill];
@@ -79,7 +80,11 @@ impl AgentFlags {
             serving,
             close_port,
         );
-        let (code, has_handed_over) = Box::pin(supervised).await?;
+        let (code, has_handed_over) = tokio::select! {
+            ended = Box::pin(supervised) => ended?,
+            // It can get no further change, so it must serve no further request.
+            () = xds_proxy.revoked() => return Err(DataplaneError::Revoked),
+        };
         if let Some(logs) = prepared.access_logs {
             logs.finish().await;
         }
@@ -246,6 +251,7 @@ impl AgentFlags {
                 zone: &zone,
                 retry_timeout: self.retry_timeout.0,
             },
+            max_age: self.max_saved_age.0,
             request: &request,
             state_dir: &StateDir::new(self.state_dir.as_deref(), &proxy),
             sockets: SocketPaths {

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+use torii_api_types::agent::ServedConfig;
 use torii_auth::token::TokenCipher;
 use torii_ir::name::AGENT_CLUSTER;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
@@ -27,11 +28,23 @@ pub(crate) use saved::SavedConfig;
 const WRITE_DELAY: Duration = Duration::from_secs(1);
 /// Interval at which a failed write is repeated, and a replaced token file is noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval at which an unchanged file is written again, so that its age is that of the last connection.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// What the zone last told the proxy, and when.
+#[derive(Clone, Debug, Default)]
+struct LastContact {
+    version: String,
+    /// `None` if the proxy has no configuration.
+    at: Option<Timestamp>,
+    is_connected: bool,
+}
 
 /// What Envoy has accepted, and its file.
 #[derive(Debug, Default)]
 pub(crate) struct XdsCache {
     accepted: Mutex<AcceptedConfig>,
+    contact: Mutex<LastContact>,
     changed: Notify,
     /// When the configuration was saved, while Envoy serves it without the zone.
     serving_saved: watch::Sender<Option<Timestamp>>,
@@ -60,6 +73,11 @@ impl XdsCache {
         let accepted = AcceptedConfig::new(config.take_resources());
         Self {
             accepted: Mutex::new(accepted),
+            contact: Mutex::new(LastContact {
+                version: config.version.clone(),
+                at: config.saved_at(),
+                is_connected: false,
+            }),
             header: config,
             state_dir,
             ..Self::default()
@@ -94,6 +112,7 @@ impl XdsCache {
     /// Records whether the zone serves Envoy's stream.
     pub(crate) fn set_connected(&self, is_connected: bool) {
         self.lock().set_connected(is_connected);
+        self.contact().is_connected = is_connected;
         if is_connected {
             self.serving_saved
                 .send_if_modified(|since| since.take().is_some());
@@ -104,7 +123,22 @@ impl XdsCache {
     pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
         self.observe(response);
         self.lock().record_response(response);
+        *self.contact() = LastContact {
+            version: response.system_version_info.clone(),
+            at: Some(Timestamp::now()),
+            is_connected: true,
+        };
         self.changed.notify_one();
+    }
+
+    /// Returns what the proxy has from its zone, if anything.
+    pub(crate) fn served_config(&self) -> Option<ServedConfig> {
+        let LastContact { version, at, .. } = self.contact().clone();
+        Some(ServedConfig {
+            name: self.header.name.clone(),
+            version,
+            current_at: at?,
+        })
     }
 
     /// Records a request of Envoy. Returns whether it rejected a listener that the saved version
@@ -183,8 +217,10 @@ impl XdsCache {
     pub(crate) async fn run(&self, cipher: impl Fn() -> TokenCipher) {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut refreshes = tokio::time::interval(REFRESH_INTERVAL);
         loop {
             tokio::select! {
+                _ = refreshes.tick() => self.written.lock().await.content = None,
                 () = self.changed.notified() => tokio::time::sleep(WRITE_DELAY).await,
                 _ = checks.tick() => self.lock().record_minute(),
             }
@@ -213,9 +249,10 @@ impl XdsCache {
             }
             (content, accepted.resources())
         };
-        let header = self.header.clone();
+        let (mut header, contact) = (self.header.clone(), self.contact().clone());
+        header.version = contact.version;
         let write = tokio::task::spawn_blocking(move || {
-            let bytes = header.encode(resources, Timestamp::now());
+            let bytes = header.encode(resources, contact.at.unwrap_or_else(Timestamp::now));
             let result = state_dir.write(StateFile::Config, &cipher, &bytes);
             // An older configuration may allow what the current one denies.
             result.inspect_err(|_| state_dir.remove(StateFile::Config))
@@ -233,6 +270,14 @@ impl XdsCache {
                 written.last_error = error.to_string();
             }
         }
+    }
+
+    fn contact(&self) -> MutexGuard<'_, LastContact> {
+        let mut contact = self.contact.lock().unwrap_or_else(PoisonError::into_inner);
+        if contact.is_connected && contact.at.is_some() {
+            contact.at = Some(Timestamp::now());
+        }
+        contact
     }
 
     fn lock(&self) -> MutexGuard<'_, AcceptedConfig> {

@@ -37,6 +37,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
+use torii_api_types::agent::ServedConfig;
 use torii_api_types::tokens::REVOKED_HEADER;
 use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
@@ -93,6 +94,8 @@ struct StreamForwarder {
     token_in_use: Mutex<Option<RedactedString>>,
     /// Canceled when the zone first accepts an ADS stream.
     connected: CancellationToken,
+    /// Canceled when the zone says that the current token is revoked.
+    revoked: CancellationToken,
     /// Notified to close Envoy's connections.
     disconnect: Notify,
 }
@@ -123,6 +126,7 @@ impl XdsProxy {
             is_paused: AtomicBool::new(false),
             token_in_use: Mutex::default(),
             connected: CancellationToken::new(),
+            revoked: CancellationToken::new(),
             disconnect: Notify::new(),
         });
         let listener = UnixListener::bind(socket)?;
@@ -165,6 +169,12 @@ impl XdsProxy {
             .forwarder
             .with_credentials(|credentials| credentials.cipher());
         self.forwarder.cache.save(cipher).await;
+    }
+
+    /// Returns when the zone has revoked the proxy's token, and the saved configuration is deleted.
+    pub(crate) async fn revoked(&self) {
+        self.forwarder.revoked.cancelled().await;
+        self.save().await;
     }
 
     /// Refuses or allows new streams. The zone closes the open ones when a successor takes the
@@ -240,7 +250,7 @@ async fn serve(stream: UnixStream, forwarder: Arc<StreamForwarder>) {
 type ProxyResponse = Response<Either<ResponseStream, tonic::body::Body>>;
 
 impl StreamForwarder {
-    async fn forward(self: &Arc<Self>, request: Request<Incoming>) -> ProxyResponse {
+    async fn forward(self: &Arc<Self>, mut request: Request<Incoming>) -> ProxyResponse {
         if self.shutdown.is_cancelled() {
             return unavailable("the proxy is shutting down");
         }
@@ -255,16 +265,23 @@ impl StreamForwarder {
             return unavailable(PAUSED);
         }
         let is_ads = request.uri().path().ends_with("AggregatedResources");
+        let current_token = || self.with_credentials(|credentials| credentials.token().cloned());
+        let token = current_token();
         if is_ads {
             self.cache.start_stream(Source::Zone);
-            *lock(&self.token_in_use) =
-                self.with_credentials(|credentials| credentials.token().cloned());
+            lock(&self.token_in_use).clone_from(&token);
+            if let Some(served) = self.cache.served_config()
+                && let Ok(value) = HeaderValue::try_from(serde_json::json!(served).to_string())
+            {
+                request.headers_mut().insert(ServedConfig::HEADER, value);
+            }
         }
         let observer = || is_cached.then(|| Observer::new(self));
         let (response, is_accepted) = match self.send(request, observer()).await {
             Ok(response) => {
-                if response.headers().contains_key(REVOKED_HEADER) {
+                if response.headers().contains_key(REVOKED_HEADER) && current_token() == token {
                     self.cache.record_revocation();
+                    self.revoked.cancel();
                 }
                 let is_accepted = !log_grpc_error(&self.last_error, response.headers());
                 if is_accepted && !self.last_error().is_empty() {

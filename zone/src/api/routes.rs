@@ -40,7 +40,7 @@ use crate::gateway_api::{GatewayApiStatus, local_status};
 use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::problem::disk_problem;
 use crate::proxies::inventory::ProxyInventory;
-use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::rejections::RejectedProxies;
 
 /// State shared by the zone's route handlers.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub(crate) struct ZoneRouteState {
     pub(crate) gateway_api: GatewayApiStatus,
     pub(crate) kds_status: Arc<watch::Sender<KdsClientStatus>>,
     pub(crate) reconnect: Arc<Notify>,
-    pub(crate) name_conflicts: NameConflicts,
+    pub(crate) rejections: RejectedProxies,
     /// Blocked work of the zone's reconcilers.
     pub(crate) reconcile_status: ReconcileStatus,
     pub(crate) audit_log: torii_audit::AuditLog,
@@ -188,7 +188,7 @@ impl ZoneRouteState {
         let effects = engine.status().borrow().policy_effects.clone();
         let kds_status = self.kds_status.borrow().clone();
         problems.extend(kds_status.problems(&self.queries.zone));
-        problems.extend(self.name_conflicts.problems());
+        problems.extend(self.rejections.problems());
         problems.extend(disk_problem(
             &self.queries.zone,
             *self.store.disk().borrow(),

@@ -50,6 +50,17 @@ fn plan_ingest(view: &View, transaction: &Transaction, protection: &Protection) 
     let mut changes: BTreeMap<ResourceKey, Change> = BTreeMap::new();
     let mut rejected = transaction.rejected.clone();
     let mut metadata = fence_metadata(&transaction.fence_state);
+    let stored = replica::fence_state(view)
+        .ok()
+        .and_then(|own| own.checkpoint);
+    if stored
+        .as_ref()
+        .zip(transaction.fence_state.checkpoint.as_ref())
+        .is_some_and(|(stored, new)| new < stored)
+    {
+        let now = torii_runtime::clock::now().as_second().to_string();
+        metadata.insert(replica::REWIND_KEY.to_owned(), Some(now.into()));
+    }
     if view.metadata_value(replica::INHERITED_KEY).is_some() {
         metadata.insert(replica::INHERITED_KEY.to_owned(), None);
     }

@@ -81,7 +81,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
     let mut engine_status = kds.engine.status();
     let mut proxies = kds.inventory.changes();
     let mut status = kds.status.subscribe();
-    let mut name_conflicts = kds.name_conflicts.changes();
+    let mut rejections = kds.rejections.changes();
     let mut disk = kds.store.disk();
     let mut builder = ReportBuilder::default();
     let mut counter = 0;
@@ -107,7 +107,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
         counter = delta.cursor;
         let mut problems = engine_status.borrow().problems.clone();
         let current_status = status.borrow_and_update().clone();
-        name_conflicts.mark_unchanged();
+        rejections.mark_unchanged();
         disk.mark_unchanged();
         statuses.mark_unchanged();
         // Without statuses the engine has not loaded the store, and the report has no revision.
@@ -155,7 +155,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
             Ok(()) = engine_status.changed() => {}
             Ok(()) = proxies.changed() => {}
             Ok(()) = status.changed() => {}
-            Ok(()) = name_conflicts.changed() => {}
+            Ok(()) = rejections.changed() => {}
             Ok(()) = disk.changed() => {}
             else => return,
         }
@@ -171,7 +171,7 @@ fn base_report(
     status: &KdsClientStatus,
 ) -> ZoneReport {
     problems.extend(status.problems(&kds.config.name));
-    problems.extend(kds.name_conflicts.problems());
+    problems.extend(kds.rejections.problems());
     problems.extend(disk_problem(&kds.config.name, *kds.store.disk().borrow()));
     let (cluster_id, epoch, revision) = progress
         .checkpoint

@@ -1,6 +1,7 @@
 //! Authenticates proxies and registers the Dataplanes, ZoneIngresses and ZoneEgresses that they
 //! submit (control-plane-api §12.2, §12.3).
 
+mod served_config;
 mod stream_authz;
 
 use std::time::Duration;
@@ -15,8 +16,9 @@ use torii_ads::{Admission, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
 use torii_api::resources::write::{WriteRequest, write};
 use torii_api::{Api, Precondition, Problem, ReauthError, TokenKeys};
+use torii_api_types::agent::ServedConfig;
 use torii_audit::{EventKind, note};
-use torii_auth::{DataplaneClaims, ProxyToken, TokenError, TokenKind, bearer_or_raw, token};
+use torii_auth::{ProxyToken, TokenError, TokenKind, bearer_or_raw};
 use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
@@ -35,10 +37,10 @@ use crate::proxies::authn::{
 use crate::proxies::bootstrap::AgentRedirection;
 use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
-use crate::proxies::name_conflicts::NameConflicts;
 use crate::proxies::registration::{
     NameClaim, RegistrationAction, SubmittedDataplane, decide, spec_address,
 };
+use crate::proxies::rejections::RejectedProxies;
 use crate::{engine, proxies::unready, storage::replica};
 
 pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
@@ -73,8 +75,8 @@ pub(crate) struct ProxyAdmission {
     /// Tokens of connected proxies, which the zone presents to the global control plane to obtain
     /// mesh keys.
     pub(crate) attestation_tokens: AttestationTokens,
-    /// Proxies that were rejected because a connected proxy has the same name.
-    pub(crate) name_conflicts: NameConflicts,
+    /// Proxies that were rejected and have no row in status.
+    pub(crate) rejections: RejectedProxies,
 }
 
 impl std::fmt::Debug for ProxyAdmission {
@@ -120,9 +122,7 @@ impl Authenticator for ProxyAdmission {
         }
         verified.map_err(|error| {
             note::rejected_token(Some(token), &error);
-            if let (TokenError::Expired { .. }, Some(id)) = (&error, token_subject(token)) {
-                self.record_rejection(&id, &error.to_string());
-            }
+            self.report_token(token, &error, head);
             let mut response = Status::unauthenticated(error.client_message()).into_http();
             mark_if_revoked(response.headers_mut(), &error);
             Box::new(AuthnRejection {
@@ -135,16 +135,36 @@ impl Authenticator for ProxyAdmission {
 }
 
 impl Admission for ProxyAdmission {
-    type Principal = ProxyToken;
+    type Principal = (ProxyToken, Option<ServedConfig>);
 
-    fn authenticate(&self, head: &Parts) -> Result<ProxyToken, Status> {
-        verified_token(&head.extensions)
+    fn authenticate(&self, head: &Parts) -> Result<Self::Principal, Status> {
+        Ok((
+            verified_token(&head.extensions)?,
+            served_config::served_config(head),
+        ))
     }
 
-    async fn admit(&self, token: ProxyToken, first: &FirstRequest) -> Result<ProxyStream, Status> {
+    async fn admit(
+        &self,
+        (token, served): Self::Principal,
+        first: &FirstRequest,
+    ) -> Result<ProxyStream, Status> {
         let id = parse_node_id(&first.node_id, first.metadata.as_ref())?;
-        let admitted = self.admit_stream(id.clone(), token, first).await;
-        admitted.inspect_err(|status| self.record_rejection(&id, status.message()))
+        let served = served.filter(|_| check_token_subject(&token, &id).is_ok());
+        let version = served.as_ref().map_or("", |own| &own.version);
+        let admitted = match served_config::check_version(&self.version(), version) {
+            Ok(()) => self.admit_stream(id.clone(), token, first).await,
+            Err(status) => Err(status),
+        };
+        match &admitted {
+            Ok(_) => self.rejections.record_admission(&id),
+            Err(status) => self.report_rejection(&id, status.message(), served.as_ref()),
+        }
+        admitted
+    }
+
+    fn version(&self) -> String {
+        served_config::version(&self.store.view())
     }
 }
 
@@ -271,15 +291,6 @@ fn submitted_text(metadata: Option<&Struct>) -> Result<Option<&str>, Status> {
             "invalid metadata dataplane.resource: must be a string",
         )),
     }
-}
-
-/// Returns the proxy named in a token. Only for expired tokens whose signature has been verified.
-fn token_subject(token: &str) -> Option<ProxyId> {
-    let claims = token::read_claims::<DataplaneClaims>(token)?;
-    (!claims.mesh.is_empty() && !claims.name.is_empty()).then_some(ProxyId {
-        mesh: claims.mesh,
-        name: claims.name,
-    })
 }
 
 /// Returns the status for a proxy whose token is valid but does not authorize it.

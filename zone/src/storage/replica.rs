@@ -129,6 +129,9 @@ fn parse_proxy_key(prefix: &str, key: &str) -> Option<ProxyId> {
     })
 }
 
+/// When the zone last accepted a global control plane that had gone back, in Unix seconds.
+pub(crate) const REWIND_KEY: &str = "kds/rewound-at";
+
 /// Returns the stored fence state.
 ///
 /// # Errors

@@ -141,6 +141,15 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
     })
     .await
     .unwrap();
+    wait_for_log(&deployment, "gateway-east", "revoked, so it has stopped", 0).await;
+    let port = SocketAddr::from((deployment.layout().zone_address(0), 8080));
+    wait_until("the port is closed", DEADLINE, || async {
+        let refusal = tokio::net::TcpStream::connect(port).await.err();
+        refusal.ok_or_else(|| "it is open".to_owned())
+    })
+    .await
+    .unwrap();
+    wait_for_output(&deployment, &["status"], "Its configuration is from").await;
     gateway.stop().await;
     assert!(!file.exists());
     deployment.stop().await;

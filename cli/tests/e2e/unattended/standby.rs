@@ -233,9 +233,12 @@ async fn newer_store_wins_although_older_one_starts_first() {
     deployment.global(0).unwrap().kill9().await;
     second.kill9().await;
     first.start().await.unwrap();
-    wait_for_leader(&deployment, FIRST, &[]).await;
+    // The older store must not take the gateway back.
+    wait_for_log(&deployment, FIRST, "this control plane only has", 0).await;
+    wait_for_change_header(&deployment, "the gateway keeps the newer route", "newer").await;
     second.start().await.unwrap();
     wait_for_log(&deployment, FIRST, FOLLOWING, 0).await;
+    wait_for_leader(&deployment, SECOND, &[]).await;
     wait_for_change_header(&deployment, "the gateway has the newer route", "newer").await;
     deployment.stop().await;
 }

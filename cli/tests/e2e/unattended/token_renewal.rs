@@ -77,7 +77,7 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
     wait_for_output(&deployment, &["status", "--check"], "proxy token").await;
     let revoke = ["tokens", "revoke", &token::id(&original).unwrap()];
     deployment.torii(&revoke, "").await.unwrap();
-    wait_for_log(&deployment, "gateway-east", "the token is revoked", 0).await;
+    wait_for_log(&deployment, "gateway-east", "revoked, so it has stopped", 0).await;
 
     // A zone renews its own tokens alone.
     let log = fs::read_to_string(gateway.log()).unwrap();

@@ -74,6 +74,8 @@ problem_codes! {
         ProxyExcluded,
         /// Two processes use the name of one proxy.
         DuplicateProxyName,
+        /// The zone rejects a proxy that is not registered, and that serves an earlier configuration.
+        ProxyRejected,
         /// Two deployments use the name of one zone.
         DuplicateZoneName,
         /// One control plane does not accept resources from another.

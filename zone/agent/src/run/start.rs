@@ -18,6 +18,7 @@ const ZONE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Start<'a> {
     pub(super) client: BootstrapClient<'a>,
     pub(super) request: &'a ProxyRequest,
+    pub(super) max_age: Duration,
     pub(super) state_dir: &'a StateDir,
     pub(super) sockets: SocketPaths<'a>,
 }
@@ -27,7 +28,7 @@ impl Start<'_> {
     /// `credentials` their saved successor.
     ///
     /// # Errors
-    /// Fails if the zone rejects the proxy, or does not respond and nothing usable is saved.
+    /// Fails if the token is revoked, or if the zone provides no bootstrap and nothing usable is saved.
     pub(super) async fn config(
         &self,
         credentials: &mut ZoneCredentials,
@@ -52,7 +53,15 @@ impl Start<'_> {
                 config.bootstrap = bootstrap;
                 return Ok((config, Source::Zone));
             }
-            Ok(Err(DataplaneError::BootstrapTimeout { reason, .. })) => reason,
+            // A proxy that the zone rejects after the timeout keeps serving too, and status lists it.
+            Ok(Err(
+                DataplaneError::BootstrapTimeout { reason, .. }
+                | DataplaneError::Rejected {
+                    reason,
+                    is_revoked: false,
+                    ..
+                },
+            )) => reason,
             Ok(Err(error)) => return Err(error),
             Err(_) => format!("no response within {ZONE_TIMEOUT:?}"),
         };
@@ -68,7 +77,14 @@ impl Start<'_> {
             tracing::warn!(reason, "ignoring the saved configuration");
             return None;
         }
-        let loaded = SavedConfig::load(bytes, self.request);
+        let loaded = SavedConfig::load(bytes, self.request).and_then(|saved| {
+            let age =
+                torii_runtime::clock::now().duration_since(saved.saved_at().unwrap_or_default());
+            if age.is_positive() && age.unsigned_abs() > self.max_age {
+                return Err("it is older than --max-saved-age");
+            }
+            Ok(saved)
+        });
         loaded
             .inspect_err(|reason| tracing::warn!(reason, "ignoring the saved configuration"))
             .ok()

@@ -27,7 +27,7 @@ pub(crate) struct SavedConfig {
     /// The patched bootstrap, as JSON.
     #[prost(string, tag = "3")]
     pub(crate) bootstrap: String,
-    /// Unix seconds. 0 if the configuration was not read from a file.
+    /// When the zone last confirmed it, in Unix seconds. 0 if the configuration was not read from a file.
     #[prost(int64, tag = "4")]
     saved_at: i64,
     #[prost(message, repeated, tag = "5")]
@@ -35,6 +35,12 @@ pub(crate) struct SavedConfig {
     /// Listeners that a stricter version has replaced, although Envoy rejected that version.
     #[prost(message, repeated, tag = "6")]
     superseded: Vec<Resource>,
+    /// The `system_version_info` of the zone's last response.
+    #[prost(string, tag = "7")]
+    pub(super) version: String,
+    /// The name of the proxy.
+    #[prost(string, tag = "8")]
+    pub(super) name: String,
 }
 
 impl std::fmt::Debug for SavedConfig {
@@ -56,6 +62,7 @@ impl SavedConfig {
         ]);
         Self {
             settings: settings.to_string(),
+            name: request.name.clone(),
             socket_dir: request.workdir.clone(),
             ..Self::default()
         }
@@ -87,6 +94,7 @@ impl SavedConfig {
             }
             saved = Self::decode(bytes.as_slice()).map_err(|_| UNKNOWN_FORMAT)?;
         }
+        saved.name = own.name;
         saved.bootstrap = update_process(&saved.bootstrap, request).ok_or(UNKNOWN_FORMAT)?;
         Ok(saved)
     }

@@ -74,7 +74,7 @@ impl Fixture {
             ),
             kds_status: Arc::new(watch::Sender::new(KdsClientStatus::default())),
             reconnect: Arc::new(Notify::new()),
-            name_conflicts: crate::proxies::name_conflicts::NameConflicts::default(),
+            rejections: crate::proxies::rejections::RejectedProxies::default(),
             reconcile_status: torii_reconcile::ReconcileStatus::default(),
             ca_expiry: Vec::new(),
             certificates: watch::Sender::default().subscribe(),

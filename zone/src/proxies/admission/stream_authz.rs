@@ -9,6 +9,7 @@ use tonic::Status;
 
 use torii_ads::AccessRevoked;
 use torii_api::{ReauthError, wait_until_invalid};
+use torii_api_types::status::ProblemCode;
 use torii_auth::{ProxyToken, TokenError};
 use torii_index::ProxyId;
 use torii_store::View;
@@ -95,7 +96,8 @@ impl ProxyAdmission {
 
     /// Records a name conflict and returns the status for the rejected proxy.
     pub(super) fn reject_name_conflict(&self, id: &ProxyId, reason: &str) -> Status {
-        self.name_conflicts.record(id, reason);
+        self.rejections
+            .record(id, ProblemCode::DuplicateProxyName, reason);
         Status::already_exists(format!("{}: {reason}", id.key()))
     }
 }

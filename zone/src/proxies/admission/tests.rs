@@ -60,7 +60,7 @@ async fn admit(zone: &TestZone, call: &Call) -> Result<ProxyStream, Code> {
         status.unwrap().code()
     };
     let token = Authenticator::authenticate(&zone.admission, &call.head).map_err(status_code)?;
-    let admitted = zone.admission.admit(token, &call.first).await;
+    let admitted = zone.admission.admit((token, None), &call.first).await;
     admitted.map_err(|status| status.code())
 }
 
@@ -471,7 +471,7 @@ async fn second_process_with_same_dataplane_is_rejected() {
     let first = start("1 on a", "").await.unwrap();
     let reconnected = start("1 on a", "").await.unwrap();
     assert_eq!(start("2 on a", "").await.err(), Some(Code::AlreadyExists));
-    let reason = &zone.admission.name_conflicts.problems()[0].reason;
+    let reason = &zone.admission.rejections.problems()[0].reason;
     assert!(
         reason.contains("1 on a") && reason.contains("2 on a"),
         "{reason}"

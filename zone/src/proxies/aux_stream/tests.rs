@@ -127,7 +127,7 @@ async fn connect(zone: &TestZone, dataplane: &str, token: &str) -> ProxyStream {
         metadata: node.metadata,
         envoy_version: String::new(),
     };
-    zone.admission.admit(token, &first).await.unwrap()
+    zone.admission.admit((token, None), &first).await.unwrap()
 }
 
 fn services(zone: &TestZone) -> (LrsService, HdsService) {

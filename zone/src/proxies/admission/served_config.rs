@@ -1,0 +1,139 @@
+//! Keeps a proxy from going back to an older configuration, and reports those that are left with theirs.
+
+use http::request::Parts;
+use tonic::Status;
+
+use torii_api_types::agent::ServedConfig;
+use torii_api_types::status::ProblemCode;
+use torii_auth::TokenError;
+use torii_auth::token::{self, DataplaneClaims};
+use torii_index::ProxyId;
+use torii_kds::Checkpoint;
+use torii_runtime::clock;
+use torii_store::View;
+
+use super::ProxyAdmission;
+use crate::storage::replica;
+
+const MAX_HEADER_BYTES: usize = 512;
+
+/// Returns what an agent says that its proxy serves.
+pub(super) fn served_config(head: &Parts) -> Option<ServedConfig> {
+    let value = head
+        .headers
+        .get(ServedConfig::HEADER)
+        .filter(|own| own.len() <= MAX_HEADER_BYTES)?;
+    serde_json::from_slice(value.as_bytes()).ok()
+}
+
+/// Returns `REWIND@CHECKPOINT`, or nothing before the first sync. It is the stored checkpoint, because a
+/// zone that restarts does not have a later one.
+pub(super) fn version(view: &View) -> String {
+    let checkpoint = replica::fence_state(view)
+        .ok()
+        .and_then(|own| own.checkpoint);
+    let rewind = view
+        .metadata_value(replica::REWIND_KEY)
+        .map_or_else(|| "0".into(), |own| String::from_utf8_lossy(own));
+    checkpoint
+        .map(|own| format!("{rewind}@{own}"))
+        .unwrap_or_default()
+}
+
+/// Checks the [`version`] of this zone against that of a proxy. A restore has a later epoch, and so is newer.
+///
+/// # Errors
+/// Returns `Unavailable` if it is older, so that the agent tries the zone's other addresses.
+pub(super) fn check_version(own: &str, served: &str) -> Result<(), Status> {
+    let parse = |text: &str| {
+        let (rewind, checkpoint) = text.split_once('@')?;
+        Some((
+            rewind.parse::<i64>().ok()?,
+            Checkpoint::try_from(checkpoint.to_owned()).ok()?,
+        ))
+    };
+    match parse(own).zip(parse(served)) {
+        Some(((own_rewind, own), (rewind, served))) if own < served && own_rewind <= rewind => {
+            Err(Status::unavailable(format!(
+                "the proxy has revision {} of the global control plane, and this control plane only has {}: connect it to the global control plane",
+                served.revision, own.revision
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl ProxyAdmission {
+    /// Reports a proxy whose token was once valid. Anybody can send the others.
+    pub(super) fn report_token(&self, token: &str, error: &TokenError, head: &Parts) {
+        if !matches!(
+            error,
+            TokenError::Expired { .. } | TokenError::Revoked { .. }
+        ) {
+            return;
+        }
+        let Some(DataplaneClaims { mesh, mut name, .. }) = token::read_claims(token) else {
+            return;
+        };
+        let served = served_config(head);
+        if name.is_empty()
+            && let Some(served) = &served
+        {
+            name = served.name.escape_debug().to_string();
+        }
+        if !mesh.is_empty() && !name.is_empty() {
+            self.report_rejection(&ProxyId { mesh, name }, &error.to_string(), served.as_ref());
+        }
+    }
+
+    /// Shows a rejection in status, with the age of what the proxy still serves.
+    pub(super) fn report_rejection(
+        &self,
+        id: &ProxyId,
+        reason: &str,
+        served: Option<&ServedConfig>,
+    ) {
+        let Some(ServedConfig { current_at, .. }) = served else {
+            return self.record_rejection(id, reason);
+        };
+        let age = match clock::now().duration_since(*current_at).as_hours() {
+            ..2 => "less than 2 hours".to_owned(),
+            hours @ 2..48 => format!("{hours} hours"),
+            hours => format!("{} days", hours / 24),
+        };
+        let reason = format!("{reason}. Its configuration is from {current_at:.0}, {age} ago");
+        if self.store.view().get(&id.key()).is_some() {
+            self.record_rejection(id, &reason);
+        } else {
+            self.rejections.record(
+                id,
+                ProblemCode::ProxyRejected,
+                &format!("the zone rejects this proxy: {reason}"),
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_version;
+
+    #[test]
+    fn only_restore_or_approval_takes_proxy_back() {
+        for (zone, is_accepted) in [
+            ("0@a/2/7", true),
+            ("0@a/2/6", false),
+            ("0@a/1/9", false),
+            ("0@a/3/1", true),
+            ("5@a/2/6", true),
+            ("0@b/1/1", true),
+        ] {
+            assert_eq!(
+                check_version(zone, "0@a/2/7").is_ok(),
+                is_accepted,
+                "{zone}"
+            );
+            assert!(check_version(zone, "").is_ok());
+        }
+    }
+}
