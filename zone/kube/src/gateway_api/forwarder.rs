@@ -187,6 +187,8 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
         let is_class = key.kind == WatchedKind::GatewayClass;
         let setting = if is_class {
             source::ALLOW_EXTERNAL_NAME
+        } else if key.kind.is_restriction() {
+            source::ALLOW_UNPROTECTED
         } else {
             label::MESH
         };
@@ -195,7 +197,7 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
         }
         if let Some(zones) = object
             .annotation(label::ZONES)
-            .filter(|_| is_global && !is_class)
+            .filter(|_| is_global && key.kind == WatchedKind::Gateway)
         {
             labels[label::ZONES] = zones.into();
         }

@@ -8,6 +8,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::core::{DynamicObject, ObjectMeta, PartialObjectMeta};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
 use torii_resource::gateway_api::status::ACCEPTED;
 use torii_resource::gateway_api::{BackendService, CONTROLLER, GLOBAL_CLASS};
 use torii_resource::labels::ORIGIN_GLOBAL;
@@ -101,8 +102,13 @@ impl ApiObject {
                 entry.manager.as_deref() == Some(FIELD_MANAGER)
                     && entry.subresource.as_deref() == Some("status")
             }),
-            metadata: matches!(kind, WatchedKind::Gateway | WatchedKind::GatewayClass)
-                .then(|| Box::new(trim(meta))),
+            metadata: (matches!(kind, WatchedKind::Gateway | WatchedKind::GatewayClass)
+                || kind.is_restriction()
+                    && meta
+                        .labels
+                        .as_ref()
+                        .is_some_and(|own| own.contains_key(ALLOW_UNPROTECTED)))
+            .then(|| Box::new(trim(meta))),
             ports: listener_ports(kind, spec, status),
         };
         let mut links = ObjectLinks::default();
@@ -138,7 +144,7 @@ impl ApiObject {
         serde_json::from_str(&self.status).unwrap_or_default()
     }
 
-    /// Returns a label of a Gateway or GatewayClass.
+    /// Returns a label of a Gateway, a GatewayClass, or a restriction that has [`ALLOW_UNPROTECTED`].
     pub(super) fn label(&self, key: &str) -> Option<&str> {
         Some(self.metadata.as_ref()?.labels.as_ref()?.get(key)?)
     }

@@ -29,6 +29,8 @@ use crate::writer::{ControlPlaneWriter, DesiredState};
 
 /// Number of checks after which a delay is logged. A watch is usually late by milliseconds.
 const QUIET_CHECKS: u32 = 6;
+/// How long a deleted restriction stays. Tools delete a policy and its route one after the other, in any order.
+const DELETION_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns whether a resource may be a restriction of another. Policies target their own namespace.
 pub(super) fn may_protect(policy: &ResourceKey, target: &ResourceKey) -> bool {
@@ -40,7 +42,8 @@ pub(super) fn may_protect(policy: &ResourceKey, target: &ResourceKey) -> bool {
 /// Holds back the writes of targets and the deletions of policies, until the cache is known to be
 /// current for their namespace.
 pub(super) struct ChangeGate {
-    held: BTreeSet<WatchedKey>,
+    /// Each with the time from which it may pass.
+    held: BTreeMap<WatchedKey, Instant>,
     check_at: Instant,
     backoff: Backoff,
 }
@@ -48,7 +51,7 @@ pub(super) struct ChangeGate {
 impl ChangeGate {
     pub(super) fn new() -> Self {
         Self {
-            held: BTreeSet::new(),
+            held: BTreeMap::new(),
             check_at: Instant::now(),
             backoff: Backoff::new(Duration::from_millis(10), Duration::from_secs(2)),
         }
@@ -56,7 +59,10 @@ impl ChangeGate {
 
     /// Returns when to call [`Self::release`], or `None` if nothing is held.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        (!self.held.is_empty()).then_some(self.check_at)
+        self.held
+            .values()
+            .min()
+            .map(|first| self.check_at.max(*first))
     }
 
     /// Holds those of the `changed` objects that could leave a route open.
@@ -73,7 +79,12 @@ impl ChangeGate {
                 key.kind.is_restriction() && key.resource().is_some_and(|key| writer.owns(&key))
             };
             if must_wait {
-                self.held.insert(key.clone());
+                let delay = if key.kind.is_restriction() {
+                    DELETION_DELAY
+                } else {
+                    Duration::ZERO
+                };
+                self.held.insert(key.clone(), Instant::now() + delay);
                 self.check_at = Instant::now();
             } else {
                 self.held.remove(key);
@@ -91,7 +102,7 @@ impl ChangeGate {
         let must_wait = |key: WatchedKey| {
             // The stored version of a held object may still use what its new version does not.
             let may_be_used = key.kind > WatchedKind::UdpRoute && cache.exists(&key);
-            self.held.contains(&key) || state == DesiredState::Absent && may_be_used
+            self.held.contains_key(&key) || state == DesiredState::Absent && may_be_used
         };
         if !self.held.is_empty() && WatchedKey::from_resource(resource).is_some_and(must_wait) {
             DesiredState::Unknown
@@ -106,7 +117,8 @@ impl ChangeGate {
         client: &Client,
         cache: &ClusterCache,
     ) -> Vec<WatchedKey> {
-        if self.deadline().is_none_or(|at| at > Instant::now()) {
+        let now = Instant::now();
+        if self.deadline().is_none_or(|at| at > now) {
             return Vec::new();
         }
         let released = match Box::pin(self.late_namespaces(client, cache)).await {
@@ -117,15 +129,20 @@ impl ChangeGate {
                         "changes to routes and policies wait for a watch that is behind the API server"
                     );
                 }
-                let is_current = |key: &WatchedKey| !late.contains(&key.namespace);
-                self.held.extract_if(.., is_current).collect()
+                let is_current = |key: &WatchedKey, at: &mut Instant| {
+                    *at <= now && !late.contains(&key.namespace)
+                };
+                self.held
+                    .extract_if(.., is_current)
+                    .map(|(key, _)| key)
+                    .collect()
             }
             Err(error) => {
                 tracing::warn!(%error, "changes to routes and policies wait, because listing them failed; retrying");
                 Vec::new()
             }
         };
-        if self.held.is_empty() {
+        if self.held.values().all(|at| *at > now) {
             self.backoff.reset();
         } else {
             self.check_at = Instant::now() + self.backoff.next_delay();
@@ -140,7 +157,7 @@ impl ChangeGate {
         cache: &ClusterCache,
     ) -> Result<BTreeSet<Arc<str>>, ApiError> {
         let of_kinds = |is_held: fn(WatchedKind) -> bool| -> BTreeSet<Arc<str>> {
-            let held = self.held.iter().filter(|key| is_held(key.kind));
+            let held = self.held.keys().filter(|key| is_held(key.kind));
             held.flat_map(|key| namespaces(key, cache)).collect()
         };
         let with_targets = of_kinds(WatchedKind::is_target);
@@ -156,7 +173,7 @@ impl ChangeGate {
         let late = BTreeSet::from_iter(try_join_all(checks).await?.into_iter().flatten());
         let is_late =
             |key: &&WatchedKey| namespaces(key, cache).iter().any(|own| late.contains(own));
-        let waiting = self.held.iter().filter(is_late);
+        let waiting = self.held.keys().filter(is_late);
         Ok(waiting.map(|key| Arc::clone(&key.namespace)).collect())
     }
 }
