@@ -43,6 +43,8 @@ pub(super) struct ClusterCache {
     port_targets: BTreeMap<WatchedKey, Vec<PortTarget>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
+    /// This cluster's GatewayClasses in the control plane. One that is deleted still selects its Gateways.
+    stored_classes: BTreeSet<WatchedKey>,
     /// Each Service with its slices, and each address with the slices that list it.
     slices: BTreeSet<(WatchedKey, WatchedKey)>,
     addresses: BTreeSet<(IpAddr, WatchedKey)>,
@@ -61,6 +63,7 @@ impl ClusterCache {
             port_targets: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
+            stored_classes: BTreeSet::new(),
             slices: BTreeSet::new(),
             addresses: BTreeSet::new(),
             sidecars: SidecarInbounds::default(),
@@ -91,7 +94,19 @@ impl ClusterCache {
         }
     }
 
-    fn set(&mut self, key: WatchedKey, new: Option<CachedObject>, links: ObjectLinks) {
+    fn set(&mut self, key: WatchedKey, new: Option<CachedObject>, mut links: ObjectLinks) {
+        links.is_root |= new.is_none() && self.stored_classes.contains(&key);
+        if key.kind == WatchedKind::Gateway {
+            // A deleted class goes with its last Gateway.
+            let classes = self.selection.parents(&key).iter();
+            self.changes.resources.extend(
+                classes
+                    .filter(|own| {
+                        self.stored_classes.contains(own) && !self.objects.contains_key(own)
+                    })
+                    .cloned(),
+            );
+        }
         let old = self.objects.remove(&key);
         let is_same = match (&old, &new) {
             (Some(old), Some(new)) => old.has_same_resource(new),
@@ -120,6 +135,7 @@ impl ClusterCache {
                 let later = self.objects.range(WatchedKind::Gateway.key("", "")..);
                 let gateways = later.map(|(key, _)| key);
                 let gateways = gateways.take_while(|key| key.kind == WatchedKind::Gateway);
+                self.changes.statuses.extend(gateways.clone().cloned());
                 self.changes.definitions.extend(gateways.cloned());
             }
             self.mark_data_changed(&key);
@@ -167,6 +183,28 @@ impl ClusterCache {
             references,
         };
         self.selection.set(&key, links);
+    }
+
+    /// Records whether the control plane has a resource from this cluster.
+    pub(super) fn set_stored(&mut self, resource: &ResourceKey, is_stored: bool) {
+        let class =
+            WatchedKey::from_resource(resource).filter(|key| key.kind == WatchedKind::GatewayClass);
+        if let Some(class) = class {
+            set_member(&mut self.stored_classes, class.clone(), is_stored);
+            if !self.exists(&class) {
+                self.set(class, None, ObjectLinks::default());
+            }
+        }
+    }
+
+    /// Returns whether `key` is a GatewayClass that is deleted, and whose Gateways must keep serving.
+    pub(super) fn is_lost_class(&self, key: &WatchedKey) -> bool {
+        self.stored_classes.contains(key)
+            && !self.exists(key)
+            && self
+                .selection
+                .needs(key)
+                .any(|own| own.kind == WatchedKind::Gateway)
     }
 
     /// Replaces the candidates of the global control plane's rollouts.
@@ -351,6 +389,10 @@ impl ClusterCache {
         let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
         let http3 = self.http3_ports(key, gateway, &sets);
         let spec: Gateway = gateway.spec();
+        // Without the parameters of its class, the Deployment and the Service must stay as they are.
+        if self.is_lost_class(&WatchedKind::GatewayClass.key("", &spec.gateway_class_name)) {
+            return None;
+        }
         Some(GatewayDefinition {
             metadata: gateway.metadata.as_deref()?.clone(),
             class_reference: self.class_reference(&spec.gateway_class_name),

@@ -311,6 +311,7 @@ impl Controller {
                 ResourceOwner::Global(references) => references,
                 _ => Vec::new(),
             };
+            self.cache.set_stored(resource, is_own);
             let ports = if is_own { Vec::new() } else { ports };
             self.cache.set_global(resource, references, ports);
             ResourceObservation {

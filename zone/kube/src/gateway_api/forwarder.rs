@@ -71,10 +71,10 @@ impl Rejections {
 
 /// Returns whether the control plane should have a resource. All objects must have been listed.
 pub(super) fn desired_state(resource: &ResourceKey, cache: &ClusterCache) -> DesiredState {
-    if WatchedKey::from_resource(resource).is_some_and(|key| cache.is_forwarded(&key)) {
-        DesiredState::Present
-    } else {
-        DesiredState::Absent
+    match WatchedKey::from_resource(resource) {
+        Some(key) if cache.is_forwarded(&key) => DesiredState::Present,
+        Some(key) if cache.is_lost_class(&key) => DesiredState::Unknown,
+        _ => DesiredState::Absent,
     }
 }
 

@@ -132,7 +132,14 @@ impl StatusReports {
                 patch.set("supportedFeatures", features.collect());
             }
             WatchedKind::GatewayClass => {}
-            WatchedKind::Gateway if !cache.selection().contains(key) => {
+            WatchedKind::Gateway
+                if !cache.selection().contains(key)
+                    || cache
+                        .selection()
+                        .parents(key)
+                        .iter()
+                        .any(|own| cache.is_lost_class(own)) =>
+            {
                 patch.set_listeners(&without_class(key, object, cache)?);
             }
             WatchedKind::Gateway => {
@@ -277,7 +284,7 @@ fn without_gateway(
     })
 }
 
-/// Returns the status of a Gateway that Torii served until its GatewayClass was deleted. Its
+/// Returns the status of a Gateway whose GatewayClass was deleted. Its
 /// addresses stay, because its Service does.
 fn without_class(
     key: &WatchedKey,
