@@ -76,6 +76,9 @@ pub const LOCAL_CLASS: &str = "torii";
 pub const GLOBAL_CLASS: &str = "torii-global";
 /// The gateway tag with which a Dataplane names its Gateway, as `NAMESPACE/NAME`.
 pub const GATEWAY_TAG: &str = "torii.io/gateway";
+/// Marks a gateway proxy whose Service has `externalTrafficPolicy: Cluster`, and which so sees the address of a
+/// node in place of the client's. It only limits the proxy, so a token need not list it.
+pub const MASQUERADE_TAG: &str = "torii.io/masqueraded-clients";
 
 /// Returns the API group of one of [`KINDS`] or [`EDGE_KINDS`].
 pub fn group_of(kind: &str) -> &'static str {

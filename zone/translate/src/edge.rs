@@ -19,6 +19,7 @@ use sha2::{Digest as _, Sha256};
 use torii_gateway_api::edge::{
     AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel, ResolvedPolicy,
 };
+use torii_index::GatewayGroupView;
 use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
 use torii_resource::edge::Exemptions;
@@ -34,6 +35,8 @@ pub(crate) struct ListenerEdge {
     pub(crate) attached: Arc<[AttachedPolicy]>,
     /// The settings of its filter chain.
     pub(crate) client: ClientSettings,
+    /// See [`client::is_masqueraded`].
+    pub(crate) is_masqueraded: bool,
     /// How that chain verifies client certificates.
     pub(crate) verification: Option<ir::ClientVerification>,
     /// Empty if the listener terminates TLS.
@@ -80,6 +83,10 @@ impl ListenerEdge {
             secure,
             combination: Combination::new(&RulePolicies::default(), self, secure),
         }
+    }
+
+    fn lacks_client_address(&self) -> bool {
+        self.is_masqueraded && self.client.trusted_proxies.is_none()
     }
 
     /// Returns the GlobalTrafficPolicy of the listener's gateway.
@@ -301,10 +308,12 @@ fn report_not_applied(
 /// Reports the other policies, which need HTTP.
 pub(crate) fn for_stream<'a>(
     attached: impl IntoIterator<Item = &'a AttachedPolicy>,
+    view: &GatewayGroupView,
     xds_name: &str,
     report: &mut Diagnostics,
 ) -> Result<Vec<AddressRule>, &'static str> {
-    let mut rules = Vec::new();
+    let (attached, mut rules) = (Vec::from_iter(attached), Vec::new());
+    let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
     for policy in attached.into_iter().map(|own| &*own.policy) {
         match (&policy.content, policy.kind) {
             (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
@@ -320,6 +329,15 @@ pub(crate) fn for_stream<'a>(
                 }),
                 _,
             ) => {
+                if addresses.is_some() && lacks_address {
+                    let resource = &policy.source.resource.key();
+                    report.error(
+                        DiagnosticLocation { xds_name, resource },
+                        "spec.sourceIPs",
+                        client::NO_ADDRESS,
+                    );
+                    return Err(client::NO_ADDRESS);
+                }
                 rules.extend(addresses.clone());
                 if identity.is_some() || external.is_some() {
                     report_not_applied(

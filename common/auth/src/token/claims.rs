@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::CompactMap;
+use torii_resource::gateway_api::MASQUERADE_TAG;
 use torii_resource::kinds;
 use torii_resource::tags::{PROTOCOL, SERVICE, ZONE};
 
@@ -326,7 +327,10 @@ impl DataplaneClaims {
         }
         let has_application = DataplaneRole::of(dataplane) != DataplaneRole::BuiltinGateway;
         let is_allowed = |tag: &str| {
-            self.tags.contains_key(tag) || tag == ZONE || tag == PROTOCOL && has_application
+            self.tags.contains_key(tag)
+                || tag == ZONE
+                || tag == MASQUERADE_TAG
+                || tag == PROTOCOL && has_application
         };
         let mut tags = kinds::Dataplane::tags(dataplane).into_keys();
         match tags.find(|tag| !is_allowed(tag)) {

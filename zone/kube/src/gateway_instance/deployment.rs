@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use serde_json::json;
+use torii_resource::gateway_api::MASQUERADE_TAG;
 use torii_resource::labels::ENV_KUBERNETES;
 use torii_resource::meta::label;
 
@@ -176,6 +177,10 @@ impl DeploymentInput<'_> {
     fn container(&self) -> Container {
         let spec = &self.workload.spec;
         let template = &spec.pod_template.spec.container.security_context;
+        let mut tags = self.workload.tags.clone();
+        if spec.service_template.spec.external_traffic_policy == "Cluster" {
+            tags.insert(MASQUERADE_TAG.to_owned(), "true".to_owned());
+        }
         let dataplane = json!({
             "type": "Dataplane",
             "mesh": self.mesh,
@@ -187,7 +192,7 @@ impl DeploymentInput<'_> {
             },
             "networking": {
                 "address": "$(INSTANCE_IP)",
-                "gateway": { "type": "BUILTIN", "tags": self.workload.tags },
+                "gateway": { "type": "BUILTIN", "tags": tags },
             },
         });
         let common = ProxyContainer {

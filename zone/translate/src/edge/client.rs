@@ -6,16 +6,33 @@ use std::sync::Arc;
 use torii_gateway_api::edge::{
     AttachedPolicy, PolicyContent, ResolvedClientTraffic, ResolvedPolicy,
 };
+use torii_index::GatewayGroupView;
 use torii_ir::edge::{ClientSettings, TrustedProxies};
 use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, DownstreamTls, HeaderAction, HeaderEdit,
     SecretContent, SecretName, SecretString,
 };
+use torii_resource::gateway_api::MASQUERADE_TAG;
 
 use super::report_not_applied;
 
 /// How long browsers remember that a host serves HTTP/3, in seconds.
 const ALT_SVC_SECONDS: u32 = 86_400;
+
+/// Why a policy cannot read the address of a client.
+pub(super) const NO_ADDRESS: &str = "the gateway's Service has externalTrafficPolicy: Cluster, which replaces the address of every client: set it to Local, or set clientAddress in a ClientTrafficPolicy";
+
+/// Returns whether the connections of a gateway come from the address of a node.
+pub(crate) fn is_masqueraded(view: &GatewayGroupView) -> bool {
+    view.tags.contains_key(MASQUERADE_TAG)
+}
+
+/// Returns whether a load balancer reports the client's address before the connection's data.
+pub(super) fn has_proxy_protocol(attached: &[&AttachedPolicy]) -> bool {
+    let trusted =
+        select(attached.iter().copied()).and_then(|(_, own)| own.settings.trusted_proxies.as_ref());
+    trusted.is_some_and(|own| own.proxy_protocol)
+}
 
 /// The settings of the chains of one port.
 #[derive(Debug, Default)]

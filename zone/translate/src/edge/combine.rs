@@ -18,6 +18,7 @@ use torii_ir::edge::{
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::{ZoneList, is_restriction};
 
+use super::client::NO_ADDRESS;
 use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
 
 /// The effect of some policies.
@@ -215,6 +216,9 @@ impl Combination {
                 identity,
                 external,
             } => {
+                if addresses.is_some() && listener.lacks_client_address() {
+                    return Err((Cause::Route, NO_ADDRESS.to_owned()));
+                }
                 policies.addresses.extend(addresses.clone());
                 if let Some((service, backend)) = external.as_ref().zip(own.backend.as_ref()) {
                     let backend = backend
@@ -274,6 +278,13 @@ impl Combination {
                 limit,
                 is_by_client,
             } => {
+                // One counter for all clients refuses too many requests, but admits no more.
+                if limit.key.contains(&LimitKey::ClientAddress) && listener.lacks_client_address() {
+                    self.refused.push((
+                        own.policy.clone(),
+                        format!("all clients share one counter, because {NO_ADDRESS}"),
+                    ));
+                }
                 let key = limit_key(limit, *is_by_client, policies)
                     .map_err(|message| (Cause::Route, message.to_owned()))?;
                 policies.shared_rate_limits.push(Arc::new(SharedRateLimit {

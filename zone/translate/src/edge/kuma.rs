@@ -104,6 +104,7 @@ pub(crate) fn listener_edge(
     ListenerEdge {
         attached: of_listener(view, listener).into(),
         client: chain.client.clone(),
+        is_masqueraded: super::client::is_masqueraded(view),
         verification: chain.client_validation.clone(),
         challenges: challenges
             .map(|(name, own)| (name.clone(), own.clone()))

@@ -191,7 +191,7 @@ impl Translator {
                 .cloned(),
         );
         route.map(
-            |route| match edge::for_stream(&attached, &port.name, report) {
+            |route| match edge::for_stream(&attached, view, &port.name, report) {
                 Ok(addresses) => Traffic::Tcp(ir::TcpRoute { addresses, ..route }),
                 Err(reason) => Traffic::Closed(reason),
             },

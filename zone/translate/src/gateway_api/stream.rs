@@ -154,11 +154,15 @@ fn forward(
         .policies
         .iter()
         .chain(route.rules.iter().flat_map(|rule| &rule.policies));
-    let addresses =
-        match edge::for_stream(attached, &port::port_name(input.gateway, listener), report) {
-            Ok(addresses) => addresses,
-            Err(reason) => return Traffic::Closed(reason),
-        };
+    let addresses = match edge::for_stream(
+        attached,
+        input.view,
+        &port::port_name(input.gateway, listener),
+        report,
+    ) {
+        Ok(addresses) => addresses,
+        Err(reason) => return Traffic::Closed(reason),
+    };
     let weighted = resolved.iter().map(|own| {
         let field = format!("spec.rules[0].backendRefs[{}]", own.index);
         let target = backends::target(input.view, &own.target);

@@ -60,6 +60,7 @@ impl ChainHosts {
                 edge: ListenerEdge {
                     attached: listener.policies.clone(),
                     client: chain.client.clone(),
+                    is_masqueraded: crate::edge::client::is_masqueraded(context.view),
                     verification: chain.client_validation.clone(),
                     challenges: if address(listener).secure {
                         BTreeMap::new()
