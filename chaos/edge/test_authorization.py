@@ -112,12 +112,13 @@ def test_only_trusted_proxies_state_the_client_address(site):
     forged = {"x-forwarded-for": client, "x-real-ip": "192.0.2.9", "x-forwarded-host": "forged", "forwarded": "for=192.0.2.9"}
     site.serve(*documents)
     assert not {"x-real-ip", "x-forwarded-host", "forwarded"} & set(site.get("/", forged).echo["headers"])
+    assert site.get("/", forged, source=STRANGER).echo["headers"]["x-forwarded-for"] == STRANGER
 
     site.serve(*documents, policy("ClientTrafficPolicy", "balancer", site.on_gateway(), clientAddress={"trustedSources": [BALANCER]}))
     assert [site.status("/office", forged, source=source, tls=True) for source in (BALANCER, STRANGER)] == [200, 403]
     assert site.get("/", forged, source=BALANCER).echo["headers"]["x-real-ip"] == client
     received = site.get("/", forged, source=STRANGER).echo["headers"]
-    assert [received[name] for name in ("x-real-ip", "x-forwarded-host", "x-forwarded-port")] == [STRANGER, HOST, "80"]
+    assert [received[name] for name in ("x-real-ip", "x-forwarded-for", "x-forwarded-host", "x-forwarded-port")] == [STRANGER, STRANGER, HOST, "80"]
     for source, expected in ((BALANCER, [200, 200, 429]), (STRANGER, [200, 429, 429])):
         assert [site.status("/limited", {"x-forwarded-for": f"192.0.2.{last}"}, source=source) for last in (1, 2, 2)] == expected
 

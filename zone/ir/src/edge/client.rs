@@ -6,10 +6,11 @@ use serde::Serialize;
 use super::ranges;
 use crate::{Source, is_default};
 
-/// The headers with which proxies describe a client, other than `X-Forwarded-For` and
-/// `X-Forwarded-Proto`, which Envoy maintains. They are removed unless the client is a trusted proxy.
-pub const FORWARDED_HEADERS: [&str; 4] = [
+/// The headers with which proxies describe a client, other than `X-Forwarded-Proto`, which Envoy maintains.
+/// They are removed unless the client is a trusted proxy. Envoy then starts a new `X-Forwarded-For`.
+pub const FORWARDED_HEADERS: [&str; 5] = [
     "forwarded",
+    "x-forwarded-for",
     "x-forwarded-host",
     "x-forwarded-port",
     "x-real-ip",

@@ -271,11 +271,24 @@ fn ext_authz(service: &ExternalAuthorization) -> ExtAuthz {
 }
 
 fn http_service(service: &ExternalAuthorization, check: &HttpCheck) -> HttpService {
-    let original_uri = check.original_uri_header.iter().map(|name| HeaderValue {
-        key: name.clone(),
-        value: "%REQ(:PATH)%".to_owned(),
-        ..HeaderValue::default()
-    });
+    // The router adds the backend's headers only after the policies have run.
+    let forwarded = [
+        ("x-forwarded-host", "%REQ(X-FORWARDED-HOST?:AUTHORITY)%"),
+        ("x-forwarded-method", "%REQ(:METHOD)%"),
+        ("x-real-ip", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
+    ];
+    let original_uri = check
+        .original_uri_header
+        .as_deref()
+        .map(|name| (name, "%REQ(:PATH)%"));
+    let added = forwarded
+        .into_iter()
+        .chain(original_uri)
+        .map(|(name, value)| HeaderValue {
+            key: name.to_owned(),
+            value: value.to_owned(),
+            ..HeaderValue::default()
+        });
     HttpService {
         server_uri: Some(http_uri(
             "http://gateway",
@@ -285,7 +298,7 @@ fn http_service(service: &ExternalAuthorization, check: &HttpCheck) -> HttpServi
         path_prefix: check.path_prefix.clone().unwrap_or_default(),
         path_override: check.fixed_path.clone().unwrap_or_default(),
         authorization_request: Some(AuthorizationRequest {
-            headers_to_add: original_uri.collect(),
+            headers_to_add: added.collect(),
             ..AuthorizationRequest::default()
         }),
         authorization_response: Some(AuthorizationResponse {

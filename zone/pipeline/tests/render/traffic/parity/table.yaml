@@ -221,7 +221,9 @@ sections:
         headers: ['x-request-id: forged', 'x-forwarded-for: 192.0.2.1', 'x-forwarded-proto: https']
         status: 200
         backend:
-          'x-forwarded-for: 192.0.2.1,': 1
+          # For a client at 127.0.0.1, Envoy writes its host's address.
+          'x-forwarded-for: ': 1
+          '192.0.2.1': 0
           'x-forwarded-proto: https': 0
           'x-forwarded-proto: http': 1
           'x-envoy-external-address: 127.': 1
