@@ -24,7 +24,7 @@ use crate::meta::{Resource, ResourceKey, label};
 use crate::registry;
 use crate::registry::KindEntry;
 use crate::targetref::PolicyRole;
-use crate::validation::check_spec;
+use crate::validation::{check_root, check_spec};
 use crate::violation::Violations;
 
 pub use list::{NAMESPACES_LABEL, NamespaceList};
@@ -99,6 +99,20 @@ pub fn check_stored(resource: &Resource) -> Result<(), ForbiddenResource> {
         return Err(ForbiddenResource::Confined(violations));
     }
     Ok(())
+}
+
+/// Returns the fields of one of Kuma's resources that have an operator which reads the proxy, such as
+/// `%ENVIRONMENT(NAME)%`. Only an administrator may write those. Gateway API has no operators.
+pub fn proxy_operators(resource: &Resource) -> Violations {
+    if resource.key.mesh.is_empty() {
+        return Violations::new();
+    }
+    check_root(
+        |checker| match crate::format::universal::to_json(resource) {
+            Ok(document) => rules::check_operators(&document, checker),
+            Err(error) => checker.reject("spec", error),
+        },
+    )
 }
 
 /// Returns whether a resource is a producer policy, which applies in all zones. Checks the spec as

@@ -14,7 +14,7 @@ use torii_resource::gateway_api::{self, ConfigMapData, EDGE_KINDS, OpaqueSecret,
 use torii_resource::kinds::{Secret, Zone};
 use torii_resource::labels::Labels;
 use torii_resource::meta::label::CLUSTER;
-use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey, Stamp, Violations};
+use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey, Stamp, Violations, namespace};
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
@@ -56,7 +56,8 @@ pub(crate) fn is_cross_checked(kind: &str) -> bool {
     EDGE_KINDS.contains(&kind) || DATA_KINDS.contains(&kind)
 }
 
-/// Sets the label `torii.io/tenant` where it is due, and checks a policy against its data.
+/// Sets the label `torii.io/tenant` where it is due, and checks a policy against its data, and a tenant's
+/// resource for operators that read the proxy.
 ///
 /// # Errors
 /// Returns 400 with the field of each reference whose data is unusable. It quotes no credential.
@@ -75,7 +76,10 @@ pub(crate) fn admit(
         EDGE_KINDS.contains(&resource.key.kind.as_str())
             || !ordered_secrets(&resource.key, &resource.spec).is_empty()
     };
-    if is_tenant && is_limited() || has_host_of_tenant(resource, stored, is_tenant) {
+    // An administrator who applies the output of `torii get` must not thereby allow its URLs and targets.
+    let was_tenant = stored.is_some_and(edge::is_tenant) && !is_from_cluster(&resource.labels);
+    if (is_tenant || was_tenant) && is_limited() || has_host_of_tenant(resource, stored, is_tenant)
+    {
         resource.labels.insert(TENANT, "true");
     }
     // A reader must learn nothing about a Secret. The rejection of a cluster's object would reach
@@ -83,7 +87,10 @@ pub(crate) fn admit(
     if author == Author::Reader || is_from_cluster(&resource.labels) {
         return Ok(());
     }
-    let violations = data_violations(resource, after);
+    let mut violations = data_violations(resource, after);
+    if is_tenant && violations.is_empty() && stored.is_none_or(|own| own.spec != resource.spec) {
+        violations = namespace::proxy_operators(resource);
+    }
     if violations.is_empty() {
         Ok(())
     } else {

@@ -150,6 +150,35 @@ impl Grant {
                 .any(|scope| !scope.namespaces.is_empty())
     }
 
+    /// Returns a namespace in which this grant allows `policies` on the future `routes` of `other`, although
+    /// it does not cover their hostnames.
+    pub(super) fn divides_namespace<'a>(
+        &'a self,
+        other: &'a Self,
+        policies: KindSet,
+        routes: KindSet,
+    ) -> Option<&'a str> {
+        let scopes = || self.scopes().into_iter().chain(other.scopes());
+        let is_team = |grant: &Self| {
+            grant
+                .scopes()
+                .iter()
+                .flat_map(|own| &own.namespaces)
+                .any(|own| own != "*")
+        };
+        let is_shared =
+            |name: &&String| scopes().all(|own| is_within(&own.namespaces, Some(name), covers));
+        let shared = scopes().flat_map(|own| &own.namespaces).find(is_shared)?;
+        let mut hostnames = other.scopes().into_iter().flat_map(|own| &own.hostnames);
+        let is_divided = self.kinds(AccessVerb::Create) & policies != 0
+            && other.kinds(AccessVerb::Create) & routes != 0
+            && is_team(self)
+            && is_team(other)
+            && !self.limits_names()
+            && hostnames.any(|name| other.allows_hostname(name) && !self.allows_hostname(name));
+        is_divided.then_some(shared)
+    }
+
     pub(super) fn allows_hostname(&self, name: &str) -> bool {
         self.scopes()
             .iter()

@@ -13,6 +13,7 @@ use torii_resource::kinds::{AccessRole, AccessRoleBinding};
 
 use super::grant::{Grant, Rule};
 use super::permissions::Permissions;
+use super::target::kind_set;
 use super::{ADMIN, AUTHENTICATED, Identity};
 
 /// The kinds that the shipped role `route-editor` writes. A policy for a gateway also needs the right to
@@ -191,6 +192,29 @@ impl AccessPolicy {
         binding
             .map(|binding| binding.grants.to_vec())
             .unwrap_or_default()
+    }
+
+    /// Returns a namespace that a role or binding helps to divide by hostnames, and the two bindings that share it.
+    /// An edge policy can name any route of its namespace, so hostnames would not separate those teams.
+    pub fn divided_namespace(&self, key: &ResourceKey) -> Option<(&str, [&str; 2])> {
+        let policies =
+            kind_set(|kind| torii_resource::edge::policy_kind(kind.descriptor.name).is_some());
+        let routes = kind_set(|kind| kind.descriptor.name.ends_with("Route"));
+        let grants = || self.bindings.values().flat_map(|own| own.grants.iter());
+        let is_role = key.kind.as_str() == AccessRole::DESCRIPTOR.name;
+        for own in
+            grants().filter(|own| **(if is_role { &own.role } else { &own.binding }) == *key.name)
+        {
+            for other in grants().filter(|other| other.binding != own.binding) {
+                let found = own
+                    .divides_namespace(other, policies, routes)
+                    .or_else(|| other.divides_namespace(own, policies, routes));
+                if let Some(namespace) = found {
+                    return Some((namespace, [&own.binding, &other.binding]));
+                }
+            }
+        }
+        None
     }
 
     /// Returns the roles that a binding names and that do not exist.

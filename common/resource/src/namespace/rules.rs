@@ -153,12 +153,12 @@ pub(crate) fn policy_role(
 }
 
 /// Checks every text in `value`, so that a new field that Envoy formats needs no rule of its own.
-fn check_operators(value: &Value, checker: &mut FieldChecker<'_>) {
+pub(super) fn check_operators(value: &Value, checker: &mut FieldChecker<'_>) {
     match value {
         Value::String(text) => {
             let reason = proxy_operator(text).map(|name| {
                 format!(
-                    "%{name}% is not an operator that describes the request, and only those are allowed outside the control plane's namespace: remove it"
+                    "%{name}% is not an operator that describes the request, and a tenant may use only those: remove it"
                 )
             });
             checker.reject_if_some("", reason);

@@ -45,7 +45,7 @@ pub(crate) struct WriteContext<'a> {
 /// allow it, so that the write cannot commit after one of them has changed.
 ///
 /// # Errors
-/// Returns 403 for the first forbidden write, or 400 if no admin would remain.
+/// Returns 403 for the first forbidden write, or 400 if no admin would remain or teams would divide a namespace.
 pub(crate) fn check(
     context: WriteContext<'_>,
     intents: &[WriteIntent],
@@ -60,9 +60,9 @@ pub(crate) fn check(
     let changed: Vec<_> = keys
         .filter(|key| access_role::is_kind(key.kind.as_str()))
         .collect();
+    let after = LazyCell::new(|| policy_after(context.view, intents));
     if !changed.is_empty() && !context.identity.is_in_admin_group() {
-        let after = policy_after(context.view, intents);
-        for key in changed {
+        for key in &changed {
             checker.no_escalation(key, &after)?;
         }
         match (context.policy.any_admin(), after.any_admin()) {
@@ -70,6 +70,18 @@ pub(crate) fn check(
             // Otherwise two admins could remove each other at the same time.
             (_, remaining) => sources.extend(remaining.into_iter().flat_map(Grant::sources)),
         }
+    }
+    if let Some((namespace, [own, other])) =
+        changed.iter().find_map(|key| after.divided_namespace(key))
+    {
+        let reason = format!(
+            "the bindings {own} and {other} divide namespace {namespace} by hostnames, but a policy can target any route of its namespace: give each team its own namespace, or both the same hostnames"
+        );
+        return Err(Problem::invalid_field(
+            title::PROCESS,
+            "scope.hostnames",
+            reason,
+        ));
     }
     sources.extend(checker.used.iter().flat_map(|grant| grant.sources()));
     Ok(guards(context.view, sources))

@@ -19,8 +19,9 @@ async fn user_can_grant_only_own_permissions() {
         .await;
     let lead = User::new(&fixture, "lead", &["team-blog"]);
     let narrower = "namespaces: [blog], hostnames: [a.blog.example.com]";
-    lead.applies(&binding("intern", "route-editor", narrower))
-        .await;
+    // With fewer hostnames, the two would divide the namespace.
+    let same = "namespaces: [blog], hostnames: [blog.example.com, '*.blog.example.com']";
+    lead.applies(&binding("intern", "route-editor", same)).await;
     for (role, scope) in [
         ("route-editor", ""),
         ("route-editor", "hostnames: [blog.example.com]"),
