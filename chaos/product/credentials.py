@@ -48,7 +48,7 @@ def ca(name="trusted"):
 
 
 @functools.cache
-def certificate(state, number=0):
+def certificate(state, number):
     """Returns a certificate that is `valid`, or has the fault in `model.BAD_CERTIFICATES`."""
     day = datetime.timedelta(days=1)
     periods = {"expired": (-2 * day, -day), "not-yet-valid": (day, 2 * day), "expiring": (-day, datetime.timedelta(seconds=EXPIRING_SECONDS))}

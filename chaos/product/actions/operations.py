@@ -123,7 +123,7 @@ def transfer_leader(session, node):
 
 
 def substitute(session, value):
-    certificate = credentials.certificate("valid")
+    certificate = credentials.certificate("valid", "extra")
     variables = {"DIR": DIR, "CERTIFICATE": certificate.path, "KEY": certificate.key_path, "MARKER": credentials.MARKER, "STEP": session.position}
     variables |= {"CA_PEM": credentials.ca().path.read_text()}
     if isinstance(value, dict):
