@@ -61,7 +61,7 @@ class Session:
         self.deployment.install({owner: self.documents.of(owner, config, 0) for owner, config in self.sound.items()})
         versions = {owner: Versions(config, self.deployment.proxies) for owner, config in self.sound.items()}
         self.state = State(self.documents.api, self.documents.options, versions, impaired={"global"}, down=set(self.deployment.proxies))
-        self.traffic = Traffic(self.deployment.proxies, self.report, self.judged)
+        self.traffic = Traffic(self.deployment.proxies, self.state, self.report, self.judged)
         self.update()
 
     def stop_traffic(self):

@@ -37,13 +37,14 @@ class Client:
 class Traffic:
     """`report` takes the check, the message and the flow of a violation. Each request has a new connection."""
 
-    def __init__(self, proxies, report, judged):
+    def __init__(self, proxies, state, report, judged):
         self.proxies, self.report, self.judged = proxies, report, judged
         self.clients = {flow: Client(flow) for flow in oracle.all_flows(proxies)}
         self.lock, self.is_done, self.error = threading.Lock(), threading.Event(), None
         # Intruders try more often during a write of this owner, when a gap is most likely.
         self.writer = None
         self.threads = concurrent.futures.ThreadPoolExecutor(len(self.clients) * MAX_OPEN_REQUESTS)
+        self.expect(state)
         threading.Thread(target=self.schedule, daemon=True).start()
 
     def expect(self, state, is_new=False):
