@@ -92,6 +92,14 @@ N3:
   history:
     steps: [patch valid, apply, check, patch remove-listeners, apply]
 
+N4:
+  summary: After a rotation of the control plane's CA, `torii run` no longer applies its files.
+  symptoms:
+    - {checks: [change-refused, no-recovery], when: [files, "*rotate ca"]}
+  history:
+    options: [files]
+    steps: [rotate ca, recover, kill global, recover, set-backend shop admin second, apply]
+
 D2:
   summary: Neither a plan nor a rollout notices that the health endpoint fails.
   symptoms:
