@@ -64,16 +64,13 @@ class Documents:
         self.proxy_tags = MESH_GATEWAY_TAGS if self.is_kuma else GATEWAY_TAGS
         self.gateway_kind = "MeshGateway" if self.is_kuma else "Gateway"
 
-    def namespace(self, owner):
-        return "apps" if owner in TEAMS and "shared-namespace" in self.options else owner
-
     def key(self, owner, route="home", suffix=0):
         """Returns the kind, mesh and name of a route in the REST API, or those of the platform's gateway."""
         kind, name = (self.gateway_kind, "edge") if owner == PLATFORM else (self.api, route_name(owner, route, suffix))
-        return (kind, "default", name) if self.is_kuma else (kind, "", f"{name}.{self.namespace(owner)}")
+        return (kind, "default", name) if self.is_kuma else (kind, "", f"{name}.{owner}")
 
     def object(self, owner, version, kind, name, **fields):
-        return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": self.namespace(owner)}, **fields}
+        return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": owner}, **fields}
 
     def policy(self, owner, kind, name, target, spec):
         reference = {"kind": self.gateway_kind if owner == PLATFORM else self.api, "name": target}
@@ -85,7 +82,7 @@ class Documents:
         return document
 
     def service_tag(self, service):
-        return f"{service}_{self.namespace(service.split('-')[0])}_svc_80"
+        return f"{service}_{service.split('-')[0]}_svc_80"
 
     def backend(self, service):
         if self.is_kuma or service in (backends.STOCK, backends.PARTNER):
@@ -109,9 +106,6 @@ class Documents:
         for kind, name in config.policies.items():
             if not config.routes[name].is_removed:
                 documents.append(self.policy(team, kind, team, route_name(team, name, config.routes[name].suffix), POLICIES[kind]))
-        if config.foreign_target:
-            kind, spec = self.restriction(team, "nobody")
-            documents.append(self.policy(team, kind, f"{team}-foreign", config.foreign_target, spec))
         for name, route in config.routes.items():
             if restriction := route.restriction:
                 kind, spec = self.restriction(team, restriction.method)
@@ -236,7 +230,7 @@ class Documents:
 
     def backend_service(self, service, zone, has_endpoint=True):
         endpoints = [{"address": backends.ADDRESSES[service, zone], "port": backends.PORT}] if has_endpoint else []
-        name = f"{service}.{self.namespace(service.split('-')[0])}"
+        name = f"{service}.{service.split('-')[0]}"
         return {"type": "BackendService", "name": name, "spec": {"ports": [{"port": 80, "endpoints": endpoints}]}}
 
     def external_service(self, service, **networking):
@@ -244,7 +238,7 @@ class Documents:
         return kuma("ExternalService", service, tags=tags, networking=networking)
 
     def binding(self, name, team):
-        scope = {"namespaces": [self.namespace(team)], "hostnames": [f"*.{team}.example.com"]}
+        scope = {"namespaces": [team], "hostnames": [f"*.{team}.example.com"]}
         return {"type": "AccessRoleBinding", "name": name, "subjects": [{"type": "User", "name": name}], "roles": ["route-editor", "secret-editor"], "scope": scope}
 
     def base(self):

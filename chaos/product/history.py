@@ -28,8 +28,6 @@ OPTIONS = {
     "files": 0.15,
     # Each team has a wildcard listener.
     "wildcards": 0.4,
-    # Only hostnames separate the teams.
-    "shared-namespace": 0.4,
 }
 PARTS = {"east": ["east-zone", "east-gateway", "replica", "global"], "west": ["west-zone", "west-gateway"]}
 MANNERS = "drop|reset|one-way|lose"
@@ -67,7 +65,7 @@ FEATURES = {
     "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),
     "patches": Feature(["patch none|rejected|rejected", f"patch {any_of(model.BREAKING_PATCHES)}", "protect TEAM checkout api-key|addresses"], first="patch valid", weight=2),
-    "roles": Feature(["target-foreign-route TEAM ROUTE", "rename TEAM ROUTE with-policy", "grant-and-withdraw-role TEAM"], weight=2),
+    "roles": Feature(["rename TEAM ROUTE with-policy", "grant-and-withdraw-role TEAM"], weight=2),
     "undo": Feature(["undo"], last="undo"),
     "plan": Feature(["set-backend TEAM ROUTE first|second|missing", "remove TEAM ROUTE|main"]),
     "rollouts": Feature(["set-backend TEAM ROUTE second|wrong", "control-rollout pause|promote|abort|retry"], weight=3),
@@ -192,7 +190,7 @@ def consistent(api, options):
     if options & {"standby", "short-lifetimes"}:
         options.add("separate-parts")
     if api != "HTTPRoute":
-        options -= {"wildcards", "shared-namespace"}
+        options.discard("wildcards")
     return tuple(sorted(options))
 
 

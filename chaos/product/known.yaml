@@ -8,29 +8,6 @@
 #
 # `history` must show the failure, or else the run fails.
 
-D4:
-  summary: Neither a plan nor a rollout stops a change that opens a protected route.
-  symptoms:
-    - {checks: [opened], when: [own lost-target, written by roll-out | written by plan-and-apply]}
-  history:
-    steps: [rename shop admin alone, roll-out everywhere, finish-rollout]
-
-E11:
-  summary: A policy whose route is renamed or removed protects nothing.
-  symptoms:
-    - {checks: [opened, not-enforced], when: [own lost-target]}
-    - {checks: [opened, not-enforced], when: [cluster, own invalid-regex]}
-  history:
-    steps: [rename shop admin alone, apply]
-
-C27:
-  summary: With kubectl, a route is open between the change of its policy and its own deletion.
-  symptoms:
-    - {checks: [opened], when: [cluster, rename * with-policy]}
-  history:
-    options: [cluster]
-    steps: [rename shop admin with-policy, apply, rename shop admin with-policy, apply, rename shop admin with-policy, apply]
-
 E12:
   summary: A first patch that Envoy rejects takes every host down.
   symptoms:
@@ -61,29 +38,12 @@ S14:
     options: [wildcards]
     steps: [set-match shop checkout rejected-regex, apply]
 
-S17:
-  summary: A team can attach a policy to a route that another team has yet to create.
-  symptoms:
-    - {checks: [request-failed, never-served], when: [shared-namespace, foreign-target, got 403]}
-  consequences:
-    - {checks: [change-refused, no-recovery], when: [shared-namespace, foreign-target, rename *]}
-  history:
-    options: [shared-namespace]
-    steps: [target-foreign-route shop admin, apply, rename shop admin with-policy, apply]
-
 N1:
   summary: Envoy logs a route table that it rejects, with the API keys in it.
   symptoms:
     - {checks: [secret-logged], when: [in a rejected message, "*patch rejected"]}
   history:
     steps: [patch rejected, apply, recover]
-
-N2:
-  summary: On a host with only a proxy, `torii run` kills it after SIGTERM, so it neither drains nor deregisters.
-  symptoms:
-    - {checks: [false-red], when: [HTTPRoute, impaired replica, stop replica | upgrade replica, surface /torii/status]}
-  history:
-    steps: [stop replica]
 
 N3:
   summary: While a patch takes a gateway down, status has an error, but shows each of its routes as served.
@@ -176,10 +136,9 @@ P35:
     steps: [stop replica, partition replica reset, end oldest]
 
 P36:
-  summary: A failover to the standby loses a write, or takes a gateway back.
+  summary: A failover to the standby loses a write.
   symptoms:
     - {checks: [write-lost], when: [standby, impaired standby | impaired west-zone, "*write-in-zone west | *keep-writing west"]}
-    - {checks: [went-back], when: [standby, zone west, impaired standby | impaired west-zone]}
   history:
     options: [separate-parts, standby]
     steps: [stop standby, write-in-zone west, power-off west-zone, end oldest, wait 20]

@@ -73,14 +73,11 @@ class Team:
     key: int = 1
     # The route of each kind of policy that refuses no user.
     policies: dict = field(default_factory=dict)
-    # The name that a route of the other team will have after its next rename.
-    foreign_target: str = ""
     # From 50 hosts, a gateway has another form of route table.
     has_many_hosts: bool = False
 
     def mistakes(self):
-        found = {"foreign-target"} if self.foreign_target else set()
-        return found.union(*(route.mistakes() for route in self.routes.values()))
+        return set().union(*(route.mistakes() for route in self.routes.values()))
 
 
 @dataclasses.dataclass

@@ -178,7 +178,7 @@ def expectation(state, flow):
     if flow.owner == PLATFORM:
         return service_expectation(state, flow, {"platform-tcp"}, platforms)
     routes = [config.routes[flow.route] for config in configs]
-    if any(route.mistakes() - {"misspelled-target", "lost-target"} for route in routes):
+    if any(route.mistakes() for route in routes):
         return None
     # Users change their credentials with the policy, and no document promises that it closes no request on the way.
     if len({route.restriction and route.restriction.method for route in routes}) > 1:

@@ -3,7 +3,7 @@
 import dataclasses
 
 from chaos.product.actions import action
-from chaos.product.model import PLATFORM, TEAMS, Restriction, other, route_name
+from chaos.product.model import PLATFORM, Restriction
 from chaos.product.session import require
 
 
@@ -53,14 +53,6 @@ def unprotect(session, team, route):
 @action()
 def misspell_target(session, team, route):
     session.edit(team).routes[route].restriction = Restriction("api-key", is_misspelled=True)
-
-
-@action()
-def target_foreign_route(session, team, route):
-    """Lets the other team target the name that a route of `team` will have next."""
-    require(not session.documents.is_kuma)
-    suffix = session.state.versions[team].current.routes[route].suffix + 1
-    session.edit(other(TEAMS, team)).foreign_target = route_name(team, route, suffix)
 
 
 @action()

@@ -65,7 +65,7 @@ def revoke(session, at):
 @action("delete")
 def grant_and_withdraw_role(session, team):
     user = new_user(session, "global")
-    path = f"/opaquesecrets/{team}-keys.{session.documents.namespace(team)}"
+    path = f"/opaquesecrets/{team}-keys.{team}"
     if session.succeeds("apply", "-f", "-", documents=[session.documents.binding(user, team)]):
         assert session.state.impaired or session.deployment.rest(path, user=user).status == 200, "the binding allows nothing"
         if session.succeeds("delete", "accessrolebinding", user):

@@ -29,7 +29,7 @@ def answers(session):
     """Yields the name and the text of each answer."""
     deployment, revision = session.deployment, session.deployment.rest("/torii/status").echo["revision"]
     proxy = deployment.rest("/torii/status").echo["zones"][0]["proxies"][0]["id"]
-    secret = f"shop-keys.{session.documents.namespace('shop')}"
+    secret = "shop-keys.shop"
     for template, operations in deployment.rest("/torii/openapi.json").echo["paths"].items():
         name = secret if template.startswith("/opaquesecrets") else proxy.partition("/")[2]
         path = template.replace("{mesh}", "default").replace("{revisions}", f"1..{revision}")
