@@ -2273,6 +2273,12 @@ components:
             $ref: "#/components/schemas/GatewayEffect"
           description: The gateways whose Envoy configuration changes.
           default: []
+        unprotected:
+          $ref: "#/components/schemas/RemovedRestrictions"
+          description: The restrictions that requests lose.
+          default:
+            deliberate: []
+            sideEffects: []
         problems:
           type: array
           items:
@@ -2850,6 +2856,22 @@ components:
             unreachable or cannot write.
           default: null
           minimum: 0
+    RemovedRestrictions:
+      type: object
+      description: What a change removes from requests. Each line completes the words "the change".
+      properties:
+        deliberate:
+          type: array
+          items:
+            type: string
+          description: What it removes by changing or deleting a policy.
+          default: []
+        sideEffects:
+          type: array
+          items:
+            type: string
+          description: "The rest. A write is refused for these, unless it has the header `Torii-Unprotected: allow`."
+          default: []
     Replay:
       type: object
       description: |-
@@ -4045,12 +4067,6 @@ components:
         outcome:
           $ref: "#/components/schemas/Outcome"
           description: What completion does to it.
-        generation:
-          type:
-          - integer
-          - "null"
-          format: int64
-          description: The candidate's `metadata.generation`, if it is from Kubernetes.
     RolloutStatus:
       type: object
       description: The state of a rollout.
@@ -4068,10 +4084,6 @@ components:
         author:
           type: string
           description: The user with whose permissions it completes.
-          default: ""
-        namespace:
-          type: string
-          description: The namespace, if `torii-kube` started it.
           default: ""
         createdAt:
           type: string
@@ -6203,6 +6215,37 @@ components:
               description: >-
                 The gateways, listeners, routes or rules that the policy applies to. May be
                 empty if rules name the policy in an `ExtensionRef` filter.
+            exemptRoutes:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: By default that of the policy. Only for the kinds of Gateway API.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                description: A route that the policy of a gateway leaves out.
+              description: >-
+                The routes of the targeted gateways and listeners that the policy does not
+                apply to. At most 64.
             jwt:
               type:
               - object
@@ -6613,6 +6656,37 @@ components:
               description: >-
                 The gateways, listeners, routes or rules that the policy applies to. May be
                 empty if rules name the policy in an `ExtensionRef` filter.
+            exemptRoutes:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: By default that of the policy. Only for the kinds of Gateway API.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                description: A route that the policy of a gateway leaves out.
+              description: >-
+                The routes of the targeted gateways and listeners that the policy does not
+                apply to. At most 64.
             sourceIPs:
               type:
               - object
@@ -7277,6 +7351,37 @@ components:
               description: >-
                 The gateways, listeners, routes or rules that the policy applies to. May be
                 empty if rules name the policy in an `ExtensionRef` filter.
+            exemptRoutes:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: By default that of the policy. Only for the kinds of Gateway API.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                description: A route that the policy of a gateway leaves out.
+              description: >-
+                The routes of the targeted gateways and listeners that the policy does not
+                apply to. At most 64.
             maxRequestSize:
               type:
               - integer
@@ -25948,6 +26053,37 @@ components:
               description: >-
                 The gateways, listeners, routes or rules that the policy applies to. May be
                 empty if rules name the policy in an `ExtensionRef` filter.
+            exemptRoutes:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the route. For Kuma's kinds, as `torii get` shows it. Required.
+                  namespace:
+                    type:
+                    - string
+                    - "null"
+                    description: By default that of the policy. Only for the kinds of Gateway API.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: Exempts only the rule with this name. Only for the kinds of Gateway API.
+                description: A route that the policy of a gateway leaves out.
+              description: >-
+                The routes of the targeted gateways and listeners that the policy does not
+                apply to. At most 64.
             requests:
               type:
               - integer
@@ -26156,6 +26292,99 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/ReferenceGrant"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    RetainedMatches:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - RetainedMatches
+          description: The kind of the resource.
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+          description: The name of the resource.
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+          description: Labels by which commands and other resources select this one.
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource was created.
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource last changed.
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            policyKind:
+              type:
+              - string
+              - "null"
+              description: The kind of the policy.
+            policyName:
+              type:
+              - string
+              - "null"
+              description: The stored name of the policy.
+            matches:
+              type:
+              - array
+              - "null"
+              items: {}
+              description: >-
+                The matches. Those with `closedOn` answer 500, because a weaker route would
+                serve them.
+          description: >-
+            The matches that a restriction has lost through a change of something else.
+            Only control planes write this, and a change of the policy removes it.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    RetainedMatchesList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/RetainedMatches"
           description: The items of this page.
         next:
           type:
@@ -26609,9 +26838,7 @@ components:
               description: >-
                 Where gateways, routes and policies change only with this strategy, or with
                 `--emergency`.
-          description: >-
-            The stages in which `torii apply --rollout` and the annotation
-            `torii.io/rollout` serve a change.
+          description: The stages in which `torii apply --rollout` serves a change.
       additionalProperties: false
       required:
       - type
@@ -29387,6 +29614,7 @@ components:
       - $ref: "#/components/schemas/RateLimit"
       - $ref: "#/components/schemas/RateLimitPolicy"
       - $ref: "#/components/schemas/ReferenceGrant"
+      - $ref: "#/components/schemas/RetainedMatches"
       - $ref: "#/components/schemas/Retry"
       - $ref: "#/components/schemas/RolloutStrategy"
       - $ref: "#/components/schemas/Secret"
