@@ -4,9 +4,9 @@ mod cascade;
 mod edge;
 mod granting;
 mod kong_mesh;
+mod protection;
 mod prune;
 mod reads;
-mod references;
 mod writes;
 
 use axum::body::Body;

@@ -325,3 +325,22 @@ async fn zone_decides_by_synced_bindings_and_cannot_write_them() {
     let labeled = http_route("a.b", "").replacen('{', "{labels: {kuma.io/zone: east}, ", 1);
     User::new(&global, "eve", &[]).is_denied(&labeled).await;
 }
+
+#[tokio::test]
+async fn dry_run_is_rejected_where_it_is_not_supported() {
+    let fixture = Fixture::global().await;
+    let (admin, revision) = (User::admin(&fixture), fixture.revision());
+    for (method, path, body) in [
+        (
+            "PUT",
+            "/meshes/new?dryRun=true",
+            Some(r#"{"type": "Mesh", "name": "new"}"#),
+        ),
+        ("DELETE", "/meshes/default?dryRun=All", None),
+    ] {
+        let response = admin.call(method, path, body).await;
+        assert_eq!(response.status, 400, "{}", response.text());
+        assert!(response.text().contains("PUT /torii/resources"));
+    }
+    assert_eq!(fixture.revision(), revision);
+}

@@ -1,0 +1,296 @@
+//! Writes that take a restriction from requests, and what a tenant could do to those of another.
+
+use super::{User, detail, role_for, with_teams};
+use crate::fixture::{Fixture, TestResponse};
+
+const GATEWAYS: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: 80, protocol: HTTP}]}}
+---
+{type: Gateway, name: edge.blog, spec: {gatewayClassName: torii-global, listeners: [{name: public, port: 80, protocol: HTTP}]}}";
+const KINDS: [&str; 3] = ["HTTPRoute", "MeshGatewayRoute", "MeshHTTPRoute"];
+const PRUNE: &str = "/torii/resources?owner=blog&prune=true";
+
+fn route(kind: &str, name: &str, path: &str) -> String {
+    let template = match kind {
+        "HTTPRoute" => {
+            "{type: HTTPRoute, name: NAME.blog, spec: {parentRefs: [{name: edge}], hostnames: [blog.example.com], rules: [{matches: [{path: {type: PathPrefix, value: PATH}}], backendRefs: [{name: app, port: 80}]}]}}"
+        }
+        "MeshGatewayRoute" => {
+            "{type: MeshGatewayRoute, mesh: default, name: NAME, selectors: [{match: {kuma.io/service: edge}}], conf: {http: {hostnames: [blog.example.com], rules: [{matches: [{path: {match: PREFIX, value: PATH}}], backends: [{destination: {kuma.io/service: app}}]}]}}}"
+        }
+        _ => {
+            "{type: MeshHTTPRoute, mesh: default, name: NAME, spec: {targetRef: {kind: MeshGateway, name: edge}, to: [{targetRef: {kind: Mesh}, hostnames: [blog.example.com], rules: [{matches: [{path: {type: PathPrefix, value: PATH}}], default: {backendRefs: [{kind: MeshService, name: app}]}}]}]}}"
+        }
+    };
+    template.replace("NAME", name).replace("PATH", path)
+}
+
+fn policy(kind: &str, target: &str) -> String {
+    format!(
+        "{{type: AuthorizationPolicy, name: office.blog, spec: {{targetRefs: [{{kind: {kind}, name: {target}}}], sourceIPs: {{allow: [192.0.2.0/24]}}}}}}"
+    )
+}
+
+/// Returns an open route for everything, a route `name` for `path`, and a policy for `target`.
+fn site(kind: &str, name: &str, path: &str, target: &str) -> String {
+    [
+        route(kind, "www", "/"),
+        route(kind, name, path),
+        policy(kind, target),
+    ]
+    .join("\n---\n")
+}
+
+fn url(kind: &str, name: &str) -> String {
+    match kind {
+        "HTTPRoute" => format!("/httproutes/{name}.blog"),
+        _ => format!("/meshes/default/{}s/{name}", kind.to_lowercase()),
+    }
+}
+
+async fn protected(kind: &str) -> Fixture {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    admin.applies(GATEWAYS).await;
+    admin
+        .stores(
+            "refuse",
+            "PUT",
+            PRUNE,
+            Some(&site(kind, "admin", "/admin", "admin")),
+        )
+        .await;
+    fixture
+}
+
+impl User<'_> {
+    async fn choosing(
+        &self,
+        choice: &str,
+        method: &str,
+        path: &str,
+        body: Option<&str>,
+    ) -> TestResponse {
+        let mut request = self.request(method, path, body);
+        request
+            .headers_mut()
+            .insert("torii-unprotected", choice.parse().unwrap());
+        self.fixture.send(request).await
+    }
+
+    async fn stores(&self, choice: &str, method: &str, path: &str, body: Option<&str>) {
+        let response = self.choosing(choice, method, path, body).await;
+        assert_eq!(response.status, 200, "{body:?}\n{}", response.text());
+    }
+
+    /// Returns the reason of a refusal, which must store nothing and say how to confirm.
+    async fn must_confirm(&self, method: &str, path: &str, body: Option<&str>) -> String {
+        let before = self.fixture.revision();
+        let response = self.call(method, path, body).await;
+        assert_eq!(response.status, 409, "{body:?}\n{}", response.text());
+        assert_eq!(self.fixture.revision(), before);
+        assert!(
+            response.text().contains("--allow-unprotected"),
+            "{}",
+            response.text()
+        );
+        detail(&response)
+    }
+
+    async fn has_closed_requests(&self) -> bool {
+        let listed = self.get("/retainedmatches").await.json();
+        let mut matches = listed["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|own| own["spec"]["matches"].as_array().unwrap());
+        matches.any(|own| !own["closedOn"].is_null())
+    }
+}
+
+#[tokio::test]
+async fn write_that_uncovers_requests_is_refused() {
+    for kind in KINDS {
+        let fixture = protected(kind).await;
+        let admin = User::admin(&fixture);
+        for (method, path, body) in [
+            ("PUT", PRUNE, Some(site(kind, "renamed", "/admin", "admin"))),
+            (
+                "PUT",
+                PRUNE,
+                Some(site(kind, "admin", "/admin/users", "admin")),
+            ),
+            (
+                "PUT",
+                "/torii/resources",
+                Some(route(kind, "users", "/admin/users")),
+            ),
+            ("DELETE", &url(kind, "admin"), None),
+        ] {
+            let reason = admin.must_confirm(method, path, body.as_deref()).await;
+            for expected in [
+                "removes an address rule",
+                "blog.example.com",
+                "/admin",
+                "office",
+            ] {
+                assert!(reason.contains(expected), "{reason}");
+            }
+        }
+        admin
+            .stores(
+                "refuse",
+                "PUT",
+                PRUNE,
+                Some(&site(kind, "renamed", "/admin", "renamed")),
+            )
+            .await;
+        admin
+            .stores(
+                "refuse",
+                "DELETE",
+                "/authorizationpolicies/office.blog",
+                None,
+            )
+            .await;
+        assert!(!admin.has_closed_requests().await);
+    }
+}
+
+#[tokio::test]
+async fn confirmed_write_closes_nothing_and_is_audited() {
+    for kind in KINDS {
+        let fixture = protected(kind).await;
+        let admin = User::admin(&fixture);
+        admin
+            .stores("allow", "DELETE", &url(kind, "admin"), None)
+            .await;
+        assert!(!admin.has_closed_requests().await);
+        let log = admin.get("/torii/audit").await;
+        assert_eq!(
+            log.text().matches("(allow-unprotected)").count(),
+            1,
+            "{}",
+            log.text()
+        );
+    }
+}
+
+#[tokio::test]
+async fn requests_stay_closed_until_target_returns_or_policy_confirms() {
+    for kind in KINDS {
+        let fixture = protected(kind).await;
+        let admin = User::admin(&fixture);
+        let confirmed = policy(kind, "admin").replace(
+            "spec:",
+            "labels: {torii.io/allow-unprotected: ticket-1}, spec:",
+        );
+        for remedy in [route(kind, "admin", "/admin"), confirmed] {
+            admin
+                .stores("close", "DELETE", &url(kind, "admin"), None)
+                .await;
+            admin.applies(&route(kind, "unrelated", "/news")).await;
+            assert!(admin.has_closed_requests().await, "{kind}");
+            admin
+                .stores(
+                    "refuse",
+                    "PUT",
+                    "/torii/resources?owner=blog",
+                    Some(&remedy),
+                )
+                .await;
+            assert!(!admin.has_closed_requests().await, "{remedy}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn routes_need_confirmation_beside_a_policy_without_effect() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    let foreign = "{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {name: login, namespace: blog}, spec: {}}";
+    for (own, expected) in [
+        (foreign, "SecurityPolicy"),
+        (&policy("HTTPRoute", "admn"), "does not exist"),
+    ] {
+        let batch = format!("{}\n---\n{own}", route("HTTPRoute", "admin", "/admin"));
+        let reason = admin.must_confirm("PUT", PRUNE, Some(&batch)).await;
+        assert!(reason.contains(expected), "{reason}");
+        admin.stores("allow", "PUT", PRUNE, Some(&batch)).await;
+    }
+}
+
+#[tokio::test]
+async fn tenant_neither_sees_nor_lifts_the_policy_of_another() {
+    let fixture = protected("MeshGatewayRoute").await;
+    let admin = User::admin(&fixture);
+    admin
+        .applies(&role_for(
+            "jo",
+            "[{types: [MeshGatewayRoute], access: [READ, CREATE, UPDATE, DELETE]}]",
+        ))
+        .await;
+    let (tenant, path) = (
+        User::new(&fixture, "jo", &[]),
+        url("MeshGatewayRoute", "admin"),
+    );
+    let reason = tenant.must_confirm("DELETE", &path, None).await;
+    assert!(
+        !reason.contains("office") && reason.contains("answer 500"),
+        "{reason}"
+    );
+    tenant.stores("allow", "DELETE", &path, None).await;
+    assert!(admin.has_closed_requests().await);
+}
+
+#[tokio::test]
+async fn label_confirms_a_missing_target_for_every_later_apply() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    let renamed = site("HTTPRoute", "renamed", "/admin", "admin").replace(
+        "office.blog,",
+        "office.blog, labels: {torii.io/allow-unprotected: a},",
+    );
+    for _ in 0..2 {
+        admin.stores("refuse", "PUT", PRUNE, Some(&renamed)).await;
+    }
+    assert!(!admin.has_closed_requests().await);
+}
+
+#[tokio::test]
+async fn teams_cannot_divide_a_namespace_by_hostnames() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    let binding = "{type: AccessRoleBinding, name: news, subjects: [{type: Group, name: news}], roles: [route-editor], scope: {namespaces: [blog], hostnames: [news.example.com]}}";
+    let response = admin.apply(binding).await;
+    assert_eq!(response.status, 400, "{}", response.text());
+    assert!(response.text().contains("divide namespace blog"));
+    admin.applies(&binding.replace("[blog]", "[news]")).await;
+}
+
+#[tokio::test]
+async fn policy_of_a_tenant_stays_limited_after_an_edit_by_an_administrator() {
+    let fixture = with_teams().await;
+    let (admin, own) = (User::admin(&fixture), policy("HTTPRoute", "admin"));
+    User::new(&fixture, "bo", &["team-blog"])
+        .applies(&site("HTTPRoute", "admin", "/admin", "admin"))
+        .await;
+    admin.applies(&own.replace("/24", "/25")).await;
+    let stored = admin.get("/authorizationpolicies/office.blog").await.json();
+    assert!(stored["labels"]["torii.io/tenant"].is_string(), "{stored}");
+}
+
+#[tokio::test]
+async fn tenant_cannot_read_the_environment_of_a_gateway() {
+    let fixture = with_teams().await;
+    let filter = "filters: [{responseHeader: {set: [{name: x-home, value: '%ENVIRONMENT(HOME)%'}]}}], backends:";
+    let own = route("MeshGatewayRoute", "shop", "/")
+        .replace("blog", "shop")
+        .replace("backends:", filter);
+    let response = User::new(&fixture, "sam", &["team-shop"]).apply(&own).await;
+    assert!(
+        response.text().contains("a tenant may use only those"),
+        "{}",
+        response.text()
+    );
+    User::admin(&fixture).applies(&own).await;
+}
