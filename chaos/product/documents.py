@@ -10,7 +10,7 @@ VERSION_LABEL = "example.com/version"
 TCP_PORT, VAULT_PORT = 9000, 8080
 MESH_GATEWAY_TAGS = {"kuma.io/service": "edge"}
 GATEWAY_TAGS = {"torii.io/gateway": "platform/edge", "kuma.io/service": "edge_platform_gateway"}
-REGEX_SUFFIXES = {"regex": "(/.*)?", "invalid-regex": "(?!/login).*", "rejected-regex": r"(/\p{Garay})?"}
+REGEX_SUFFIXES = {"regex": "(/.*)?", "shadowed-regex": "(/.*)?", "invalid-regex": "(?!/login).*", "rejected-regex": r"(/\p{Garay})?"}
 # The kinds of policy that refuse no user.
 POLICIES = {
     "BodyLimitPolicy": {"maxRequestSize": "1Mi"},

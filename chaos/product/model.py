@@ -34,7 +34,7 @@ class Restriction:
 class Route:
     # The name ends with this number.
     suffix: int = 0
-    # `prefix`, `regex`, `invalid-regex`, or `rejected-regex`, which only Envoy rejects.
+    # `prefix`, `regex`, `shadowed-regex`, `invalid-regex`, or `rejected-regex`, which only Envoy rejects.
     match: str = "prefix"
     # `first` and `second` are the route's own, `stock` has a sidecar in west, and `partner` has a hostname and TLS.
     # `wrong` answers 404, and `missing` does not exist.

@@ -17,7 +17,9 @@ def set_backend(session, team, route, service):
 
 @action()
 def set_match(session, team, route, match):
-    session.edit(team).routes[route].match = match
+    # In Kuma's routes, every prefix comes before a regular expression.
+    is_shadowed = match == "regex" and session.documents.is_kuma
+    session.edit(team).routes[route].match = "shadowed-regex" if is_shadowed else match
 
 
 @action()
