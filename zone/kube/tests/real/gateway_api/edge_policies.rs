@@ -147,3 +147,55 @@ fn policies_are_enforced_and_report_their_status() {
     assert!(!stored.contains("torii.io/tenant"), "{stored}");
     wait_for_reason("bodylimitpolicy kuma -n torii-system", "Accepted");
 }
+
+#[test]
+#[ignore = "needs Kubernetes, Envoy, Go"]
+fn lost_target_closes_its_requests_and_lost_class_closes_none() {
+    let mut fixture = Fixture::with_gateway_api(48);
+    fixture.start_gateway_proxy();
+    let admin = |name: &str| {
+        let own = route("default/web", "edge").replacen("name: web", &format!("name: {name}"), 1);
+        own.replace("/plain", &format!("/{name}"))
+            .replace("/backend", "/backend/admin")
+    };
+    let office = |target: &str| {
+        let target = format!("{{ kind: HTTPRoute, name: {target} }}");
+        policy(
+            "AuthorizationPolicy",
+            "office",
+            &target,
+            "sourceIPs: { allow: [192.0.2.0/24] }",
+        )
+    };
+    // Without an endpoint, an open request gets 503.
+    fixture.run("create service clusterip web --tcp=80");
+    fixture.apply(&(office("admin") + &admin("admin") + &route("default/web", "edge")));
+    fixture.wait_for_response("web", "/backend", 503);
+    fixture.wait_for_response("web", "/backend/admin", 403);
+
+    fixture.apply(&admin("renamed"));
+    fixture.run("delete httproute admin");
+    fixture.wait_for_response("web", "/backend/admin", 500);
+    fixture.wait_for_response("web", "/backend", 503);
+    let reasons = ancestor_field("authorizationpolicy office", "Accepted", "reason");
+    for command in [&reasons, "get events --field-selector=type=Warning"] {
+        fixture.wait_for(
+            || fixture.kubectl(command, ""),
+            |own| own.contains("RequestsClosed"),
+        );
+    }
+    fixture.apply(&office("renamed"));
+    fixture.wait_for_response("web", "/backend/admin", 403);
+
+    fixture.run("delete gatewayclass torii");
+    fixture.wait_for_output(&condition("gateway edge", "Accepted", "status"), "False");
+    fixture.run("delete httproute renamed");
+    fixture.wait_for_response("web", "/backend/admin", 500);
+    fixture.run("label authorizationpolicy office torii.io/allow-unprotected=ticket-1");
+    fixture.wait_for_response("web", "/backend/admin", 503);
+    fixture.run("delete gateway edge");
+    fixture.wait_for(
+        || fixture.zone("get gatewayclasses -o json", ""),
+        |own| !own.contains("\"torii\""),
+    );
+}
