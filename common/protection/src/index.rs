@@ -35,7 +35,7 @@ type HostKey = (Arc<GatewayPort>, String);
 pub struct ProtectionIndex {
     is_zone: bool,
     namespaces: OrdMap<ResourceKey, Arc<api::KubernetesNamespace>>,
-    parents: OrdMap<ResourceKey, Arc<Parent>>,
+    pub(crate) parents: OrdMap<ResourceKey, Arc<Parent>>,
     /// Each list is sorted by precedence.
     listeners: OrdMap<HostKey, Vec<Arc<Listener>>>,
     /// The number of matches of MeshHTTPRoutes on a listener. They replace its MeshGatewayRoutes.
@@ -43,7 +43,7 @@ pub struct ProtectionIndex {
     pub(crate) routes: OrdMap<ResourceKey, Arc<Route>>,
     hosts: OrdMap<HostKey, HostMatches>,
     pub(crate) policies: OrdMap<ResourceKey, Arc<Restriction>>,
-    by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
+    pub(crate) by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
     /// The routes whose filters name a policy.
     filter_users: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
     /// Those of this control plane.
@@ -414,21 +414,26 @@ impl ProtectionIndex {
         if own.requests.kind != MatchKind::MeshGatewayRoute {
             return *listener == own.listener;
         }
-        // gateway-xds §1.5 to §1.7.
+        // gateway-xds §1.7.
         if self
             .mesh_http_matches
             .contains_key(&host_key(port, &listener.hostname))
         {
             return false;
         }
-        if own.requests.hostname == "*" {
-            let is_named =
-                |name: &String| name != "*" && self.hosts.contains_key(&host_key(port, name));
-            return *listener == own.listener && !covering(hostname).iter().any(is_named);
+        if *listener == own.listener && own.requests.hostname == listener.hostname {
+            // A hostname in a route of the listener `*` gets a virtual host of its own.
+            let shares_hosts = listener.hostname == "*" || port.protocol == "HTTP";
+            let mut narrower = covering(hostname)
+                .into_iter()
+                .take_while(|name| *name != listener.hostname);
+            return !(shares_hosts
+                && narrower.any(|name| self.hosts.contains_key(&host_key(port, &name))));
         }
         *listener == own.listener
             || port.protocol == "HTTP"
                 && own.listener.hostname == "*"
+                && own.requests.hostname != "*"
                 && own.listener.owner == listener.owner
     }
 
@@ -527,13 +532,7 @@ impl ProtectionIndex {
     /// Returns the restrictions of a match, which may be from another version of the index.
     pub(crate) fn restrictions(&self, own: &RouteMatch) -> Vec<&Restriction> {
         let (rule, mut all) = (&own.rule, self.of_listener(&own.listener));
-        all.retain(|(_, policy)| {
-            !policy.exemptions.contains(
-                rule.route.kind.as_str(),
-                &rule.route.name,
-                rule.name.as_deref(),
-            )
-        });
+        all.retain(|(_, policy)| !policy.exempts(rule));
         for (policy, target) in self.targeting(&rule.route, rule.is_global) {
             match &target.reference.section_name {
                 None => all.push(((2, 0), policy)),

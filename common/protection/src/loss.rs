@@ -5,7 +5,6 @@ use std::fmt;
 
 use torii_resource::ResourceKey;
 use torii_resource::edge::{MatchKind, Requests};
-use torii_resource::hostname::covers;
 
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
@@ -258,8 +257,13 @@ impl Search<'_> {
             return Ok(());
         }
         let remaining = self.restrictions(self.after, new)?;
-        for policy in policies {
-            let checks = missing_checks(policy, &remaining);
+        for &policy in &policies {
+            // What applied beside the policy does not replace it.
+            let mut successors = remaining.clone();
+            successors.retain(|own| {
+                own.is_like(policy) || policies.iter().all(|old| old.key() != own.key())
+            });
+            let checks = missing_checks(policy, &successors);
             let is_same = remaining.iter().any(|own| own.is_like(policy));
             if is_same && checks.is_empty() {
                 continue;
@@ -273,10 +277,8 @@ impl Search<'_> {
                 || self.has_dropped_filter(old, policy)
             {
                 continue;
-            } else if compare_specificity(&new.requests, &old.requests).is_lt()
-                || !covers(&new.listener.hostname, &old.requests.hostname)
-            {
-                LossCause::Takeover
+            } else if new.is_more_specific_than(&old.requests) {
+                self.takeover(new, policy)
             } else {
                 found.lost.push(LostMatch {
                     policy: policy.key().clone(),
@@ -291,6 +293,62 @@ impl Search<'_> {
                     checks: checks.join(" and "),
                     ..Loss::new(cause, policy, &shared, &new.rule.route)
                 });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the cause of a loss to a more specific match. To add an exempt route is no side effect.
+    pub(crate) fn takeover(&self, new: &RouteMatch, policy: &Restriction) -> LossCause {
+        let has_exempt_rule = |index: &ProtectionIndex| {
+            index
+                .policies
+                .get(policy.key())
+                .is_some_and(|own| own.exempts(&new.rule))
+                && matches_of(index, &new.rule.route).any(|own| own.rule.name == new.rule.name)
+        };
+        if has_exempt_rule(self.after) && !has_exempt_rule(self.before) {
+            LossCause::PolicyChange
+        } else {
+            LossCause::Takeover
+        }
+    }
+
+    /// Reports the more specific matches that newly serve some of the requests which `policy` keeps `closed`.
+    pub(crate) fn find_reopened(
+        &self,
+        closed: &Requests,
+        policy: &Restriction,
+        losses: &mut BTreeSet<Loss>,
+    ) -> Result<(), TooComplex> {
+        let is_ahead =
+            |own: &RouteMatch| !own.rule.is_redirect && own.is_more_specific_than(closed);
+        for new in self.overlapping(self.after, closed, true)? {
+            if !is_ahead(new)
+                || missing_checks(policy, &self.restrictions(self.after, new)?).is_empty()
+            {
+                continue;
+            }
+            let Some(shared) = self.taken(closed, None, new)? else {
+                continue;
+            };
+            let matcher = &new.requests.matcher;
+            let was_served = self
+                .overlapping(self.before, &shared, false)?
+                .into_iter()
+                .any(|old| {
+                    is_ahead(old)
+                        && self.before.serves(old, &shared.hostname)
+                        && covers_path(&old.requests.matcher.path, &matcher.path)
+                        && implies_conditions([matcher; 2], &old.requests.matcher)
+                });
+            if !was_served {
+                losses.insert(Loss::new(
+                    self.takeover(new, policy),
+                    policy,
+                    &shared,
+                    &new.rule.route,
+                ));
             }
         }
         Ok(())

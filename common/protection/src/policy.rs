@@ -8,6 +8,8 @@ use torii_resource::edge::{self, EdgeTarget, Exemptions, LimitMode, PolicySpec};
 use torii_resource::gateway_api::{self as api, SourceMeta, label};
 use torii_resource::{Resource, ResourceKey};
 
+use crate::route::Rule;
+
 /// The kinds of policies whose loss is noticed.
 pub const RESTRICTION_KINDS: [&str; 5] = [
     AUTHENTICATION,
@@ -70,6 +72,14 @@ impl Restriction {
         self.resource.label(label::ALLOW_UNPROTECTED)
     }
 
+    pub(crate) fn exempts(&self, rule: &Rule) -> bool {
+        self.exemptions.contains(
+            rule.route.kind.as_str(),
+            &rule.route.name,
+            rule.name.as_deref(),
+        )
+    }
+
     /// Returns whether both are versions of one policy, or refuse the same clients.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         self.key() == other.key()
@@ -92,7 +102,11 @@ fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
     let all = match spec {
         Some(PolicySpec::Authentication(own)) => vec![(own.none.is_none(), "authentication")],
         Some(PolicySpec::Authorization(own)) => vec![
-            (own.source_ips.is_some(), "an address rule"),
+            // A list of denied addresses does not replace a list of allowed ones.
+            match &own.source_ips {
+                Some(ranges) if ranges.allow.is_none() => (true, "a list of denied addresses"),
+                ranges => (ranges.is_some(), "an address rule"),
+            },
             (
                 own.allow.is_some() || own.external.is_some(),
                 "authorization",

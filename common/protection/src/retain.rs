@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::edge::{MatchKind, Requests, RetainedMatch, RetainedMatches};
+use torii_resource::edge::{EdgeTarget, MatchKind, Requests, RetainedMatch, RetainedMatches};
 use torii_resource::gateway_api::original_name;
 use torii_resource::hostname::covers;
 use torii_resource::{JsonKind as _, Resource, ResourceKey};
@@ -11,7 +11,6 @@ use torii_resource::{JsonKind as _, Resource, ResourceKey};
 use crate::index::{Affected, ProtectionIndex};
 use crate::loss::{Comparison, Loss, LossCause, LostMatch, has_policy, matches_of};
 use crate::policy::Restriction;
-use crate::route::compare_specificity;
 use crate::search::{Search, TooComplex};
 
 /// How long a match that no route serves is retained, while its policy has all its targets. The rest of
@@ -94,7 +93,12 @@ pub fn decide(
         let is_written = affected.policies.contains(&policy);
         let matches = match after.policies.get(&policy) {
             Some(own) => search.retain(own, is_written, stored, lost, context, &mut decision),
-            None if is_written => Vec::new(),
+            None if is_written => {
+                if let Some(deleted) = before.policies.get(&policy) {
+                    search.report_released(deleted, stored, &mut decision);
+                }
+                Vec::new()
+            }
             // A zone that has lost its store gets the objects of its cluster after its own backup.
             None => continue,
         };
@@ -117,13 +121,25 @@ pub fn decide(
         }
         loss
     }));
-    for policy in affected
-        .policies
+    // A new gateway may replace a deleted one, whose policies are not part of the write.
+    let mut checked = affected.policies;
+    let keys = || changes.iter().map(|(key, _)| key);
+    if keys().any(|key| after.parents.contains_key(key) && !before.parents.contains_key(key)) {
+        for key in keys()
+            .filter(|&key| before.parents.contains_key(key) && !after.parents.contains_key(key))
+        {
+            checked.extend(after.by_target.get(key).into_iter().flatten().cloned());
+        }
+    }
+    for policy in checked
         .iter()
         .filter_map(|key| after.policies.get(key))
         .filter(|own| !own.checks.is_empty())
     {
         for target in after.missing_targets(policy) {
+            if search.is_missing_on_purpose(policy, target) {
+                continue;
+            }
             let part = match &target.reference.section_name {
                 Some(name) => format!("the listener or rule {name} of "),
                 None if target.reference.tags.is_empty() => String::new(),
@@ -207,6 +223,67 @@ impl<'a> Search<'a> {
         })
     }
 
+    /// Returns whether the policy's label confirms, now or from an earlier write, that `target` is missing.
+    fn is_missing_on_purpose(&self, policy: &Restriction, target: &EdgeTarget) -> bool {
+        policy.confirmation().is_some()
+            && self.before.policies.get(policy.key()).is_none_or(|old| {
+                old.confirmation() != policy.confirmation()
+                    || self.before.missing_targets(old).contains(&target)
+            })
+    }
+
+    /// Reports the closed requests that a change of their policy opens.
+    fn report_released(
+        &self,
+        policy: &Restriction,
+        stored: &[RetainedMatch],
+        decision: &mut Decision,
+    ) {
+        for own in stored.iter().filter(|own| own.closed_on.is_some()) {
+            if let Ok(Served::Weaker { by, requests, .. }) = self.served(&own.requests, policy) {
+                decision
+                    .losses
+                    .insert(Loss::new(LossCause::PolicyChange, policy, &requests, by));
+            }
+        }
+    }
+
+    /// Returns a match for each port that it belongs to after the change. It follows a port that is replaced, and a
+    /// closed one also covers the ports that its gateway adds.
+    fn on_current_ports(&self, own: RetainedMatch) -> Vec<RetainedMatch> {
+        let (port, hostname) = (Arc::new(own.requests.port.clone()), &own.requests.hostname);
+        let is_kept = self.after.listener_for(&port, hostname).is_some();
+        let mut all = Vec::new();
+        if (!is_kept || own.closed_on.is_some())
+            && let Some(old) = self.before.listener_for(&port, hostname)
+            && let Some(parent) = self.after.parents.get(&old.owner)
+        {
+            for new in &parent.listeners {
+                let is_alike = new.is_http() && old.is_http()
+                    || !is_kept && new.port.protocol == port.protocol;
+                if is_alike
+                    && covers(&new.hostname, hostname)
+                    && self.before.listener_for(&new.port, hostname).is_none()
+                {
+                    let mut moved = own.clone();
+                    moved.requests.port = (*new.port).clone();
+                    all.push(moved);
+                }
+            }
+        }
+        // With other selectors, a MeshGateway has new ports that still have their numbers.
+        if all
+            .iter()
+            .any(|moved| moved.requests.port.number == port.number)
+        {
+            all.retain(|moved| moved.requests.port.number == port.number);
+        }
+        if is_kept || all.is_empty() {
+            all.push(own);
+        }
+        all
+    }
+
     /// Returns the matches that a policy retains after the change, and reports those that it newly closes.
     fn retain(
         &self,
@@ -220,18 +297,32 @@ impl<'a> Search<'a> {
         let lacks_target = !self.after.missing_targets(policy).is_empty();
         let is_confirmed =
             (context.is_confirmed)(&policy.resource) || self.has_new_confirmation(policy.key());
-        let is_edited = self
-            .before
-            .policies
-            .get(policy.key())
-            .is_some_and(|old| old.resource.spec != policy.resource.spec);
+        let is_edited = self.before.policies.get(policy.key()).is_some_and(|old| {
+            old.targets != policy.targets || old.exemptions != policy.exemptions
+        });
         let is_released =
             is_written && is_confirmed || is_edited && !lacks_target || policy.checks.is_empty();
+        if is_released {
+            self.report_released(policy, stored, decision);
+        }
         let mut candidates = stored.to_vec();
         candidates.retain(|own| {
             let is_current = own.closed_on.is_some() || context.now < own.since + UNSERVED_SECONDS;
             !is_released && (lacks_target || is_current && !own.awaits_target)
         });
+        for own in &candidates {
+            if own.requests.kind != MatchKind::Listener && (own.closed_on.is_some() || lacks_target)
+            {
+                decision.is_incomplete |= self
+                    .find_reopened(&own.requests, policy, &mut decision.losses)
+                    .is_err();
+            }
+        }
+        let mut candidates = Vec::from_iter(
+            candidates
+                .into_iter()
+                .flat_map(|own| self.on_current_ports(own)),
+        );
         let kept = candidates.len();
         for LostMatch {
             requests,
@@ -239,12 +330,12 @@ impl<'a> Search<'a> {
             ..
         } in lost
         {
-            candidates.push(RetainedMatch {
+            candidates.extend(self.on_current_ports(RetainedMatch {
                 requests,
                 closed_on: None,
                 since: context.now,
                 awaits_target,
-            });
+            }));
         }
 
         let (mut retained, mut seen, mut unserved) = (Vec::new(), BTreeSet::new(), 0);
@@ -327,11 +418,7 @@ impl<'a> Search<'a> {
         for other in self.overlapping(self.after, requests, true)? {
             if !other.rule.is_redirect
                 && !is_decided(other.rule.is_global)
-                && compare_specificity(&other.requests, requests).is_ge()
-                && covers(&other.listener.hostname, &requests.hostname)
-                && (requests.kind != MatchKind::MeshGatewayRoute
-                    || requests.hostname != "*"
-                    || other.requests.hostname == "*")
+                && !other.is_more_specific_than(requests)
                 && !self
                     .restrictions(self.after, other)?
                     .iter()

@@ -10,7 +10,7 @@ use torii_core::PolicyRank;
 use torii_resource::edge::{MatchKind, Requests};
 use torii_resource::gateway_api::SourceMeta;
 use torii_resource::gateway_api::acceptance::intersection;
-use torii_resource::hostname::{normalize, specificity};
+use torii_resource::hostname::{covers, normalize, specificity};
 use torii_resource::http_match::{HttpMatch, PathMatch};
 use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, Stamp};
@@ -80,6 +80,17 @@ pub(crate) struct RouteMatch {
 }
 
 impl RouteMatch {
+    /// Returns whether it gets its part of `requests` even while their own match exists, whatever their ages.
+    pub(crate) fn is_more_specific_than(&self, requests: &Requests) -> bool {
+        // A MeshGatewayRoute without hostnames serves only the hosts that no other route names.
+        let takes_host = requests.kind == MatchKind::MeshGatewayRoute
+            && requests.hostname == "*"
+            && self.requests.hostname != "*";
+        takes_host
+            || compare_specificity(&self.requests, requests).is_lt()
+            || !covers(&self.listener.hostname, &requests.hostname)
+    }
+
     pub(crate) fn precedes(&self, other: &Self) -> bool {
         let hostnames = || match self.requests.kind {
             MatchKind::MeshHttpRoute => specificity(&self.requests.route_hostname)

@@ -109,12 +109,22 @@ impl<'a> Search<'a> {
             }
         }
         let mut taken = Vec::new();
-        for (index, own) in [(self.after, Some(now)), (self.before, earlier)] {
+        for (index, own, is_earlier) in
+            [(self.after, Some(now), false), (self.before, earlier, true)]
+        {
             let Some(own) = own else { continue };
             if !index.serves(own, hostname) {
                 return Ok(None);
             }
             for other in self.overlapping(index, &shared, false)? {
+                // A redirect takes requests without a confirmation, so they still count as protected.
+                if is_earlier && other.rule.is_redirect {
+                    continue;
+                }
+                // Some of the names below a wildcard can have a virtual host without the other listener's routes.
+                if other.listener != own.listener && hostname.starts_with('*') {
+                    continue;
+                }
                 if other.precedes(own)
                     && !is_merged(own, other)
                     && implies_conditions(both, &other.requests.matcher)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use torii_auth::{AccessVerb, Permissions, Target};
+use torii_protection::RESTRICTION_KINDS;
 use torii_resource::edge::{
     self, ACME_OPTION, ClientTrafficPolicy, DataReference, EdgeTarget, GlobalTrafficPolicy,
     ZoneList,
@@ -310,6 +311,11 @@ pub(crate) fn warnings(
             let (field, name) = (target.field(), &target.key);
             if target.is_forbidden {
                 warnings.push(format!("{key}: {field}: has no effect, because only an administrator of all MeshGateways may target {name}"));
+            } else if is_missing(&target)
+                && RESTRICTION_KINDS.contains(&key.kind.as_str())
+                && view.get(key).is_some()
+            {
+                warnings.push(format!("{key}: {field}: {name} is not found, so requests that the policy covered may answer 500: create it, or correct the reference"));
             } else if is_missing(&target) {
                 warnings.push(format!("{key}: {field}: has no effect, because {name} is not found: create it, or correct the reference"));
             }

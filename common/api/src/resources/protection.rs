@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use torii_api_types::plan::RemovedRestrictions;
-use torii_auth::Principal;
+use torii_auth::{AccessVerb, Principal, Target};
 use torii_protection::{
     Decision, LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, WriteContext, decide,
 };
 use torii_resource::edge::{OnUnprotected, RetainedMatches};
+use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
 use torii_resource::labels::{Labels, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
 use torii_resource::{Mode, Resource, ResourceKey, Stamp};
@@ -23,6 +24,7 @@ use crate::server::problem::{Parameter, Problem};
 
 /// How many findings a refusal lists. A plan has more.
 const MAX_REFUSED: usize = 10;
+const HIDDEN_LOSS: &str = "removes a restriction that you may not read from some requests";
 
 /// The index of one store, which follows the views that writes are planned on. It exists only while
 /// there are restrictions.
@@ -167,7 +169,7 @@ pub(crate) enum Delivery {
     Staged,
 }
 
-/// Adds the closed requests to a proposal. Returns what it removes, as far as the caller may read the policies.
+/// Adds the closed requests to a proposal. Returns what it removes, and names only what the caller may read.
 pub(crate) fn review(
     api: &Api,
     principal: &Principal,
@@ -177,8 +179,9 @@ pub(crate) fn review(
 ) -> RemovedRestrictions {
     let permissions = LazyCell::new(|| api.access.at(view).permissions(principal.identity()));
     let choice = principal.on_unprotected();
-    let is_confirmed =
-        |policy: &Resource| choice == OnUnprotected::Allow && permissions.can_read(policy);
+    let can_change =
+        |policy: &Resource| permissions.allows(AccessVerb::Update, &Target::read(policy));
+    let is_confirmed = |policy: &Resource| choice == OnUnprotected::Allow && can_change(policy);
     let decision = api
         .protection
         .decide(view, &proposal.changes, &is_confirmed);
@@ -188,24 +191,36 @@ pub(crate) fn review(
     let is_forwarded = can_close && permissions.is_admin();
 
     let (mut deliberate, mut side_effects) = (BTreeSet::new(), BTreeSet::new());
-    for loss in decision.losses.iter().filter(|own| can_read(&own.policy)) {
-        match loss.cause {
-            LossCause::PolicyChange => deliberate.insert(loss.to_string()),
-            LossCause::Fallthrough if can_close => continue,
-            _ if can_read(&loss.served_by) => {
-                side_effects.insert(format!("{loss}, which {} would serve", loss.served_by))
-            }
-            _ => side_effects.insert(loss.to_string()),
+    for loss in &decision.losses {
+        let mut line = if can_read(&loss.policy) {
+            loss.to_string()
+        } else {
+            HIDDEN_LOSS.to_owned()
         };
+        let is_fallthrough = loss.cause == LossCause::Fallthrough;
+        if loss.cause == LossCause::PolicyChange {
+            deliberate.insert(line);
+        } else if !(is_fallthrough && can_close) {
+            if can_read(&loss.served_by) {
+                line = format!("{line}, which {} would serve", loss.served_by);
+            }
+            if is_fallthrough && view.get(&loss.policy).is_some_and(|own| !can_change(own)) {
+                line += " (after your confirmation they answer 500, until the owner of the policy opens them)";
+            }
+            side_effects.insert(line);
+        }
     }
     let is_route = |own: &Change| {
         ROUTE_KINDS.contains(&own.key.kind.as_str()) && matches!(own.op, Op::Put { .. })
     };
     if delivery == Delivery::Staged || proposal.changes.iter().any(is_route) {
-        let missing = decision.missing_targets.iter();
-        side_effects.extend(
-            missing.map(|(policy, cause)| format!("leaves {policy} without a target: {cause}")),
-        );
+        for (policy, cause) in &decision.missing_targets {
+            side_effects.insert(if can_read(policy) {
+                format!("leaves {policy} without a target: {cause}")
+            } else {
+                HIDDEN_LOSS.to_owned()
+            });
+        }
     }
     if decision.is_incomplete {
         side_effects.insert(
@@ -267,7 +282,7 @@ pub(crate) fn require_confirmation(
         ""
     };
     let mut problem = Problem::conflict(format!(
-        "the change {listed}{more}. Nothing was stored. Correct the routes or the policy's targetRefs, or confirm it with --allow-unprotected, which is audited"
+        "the change {listed}{more}. Nothing was stored. Correct the routes or the policy, or confirm it: with --allow-unprotected, which is audited, or with a new value of the policy's label {ALLOW_UNPROTECTED}"
     ));
     // By this field, the console knows to ask.
     problem.parameters.push(Parameter {

@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 use torii_api_types::rollout::RolloutPhase;
 use torii_auth::AccessPolicy;
+use torii_protection::RESTRICTION_KINDS;
 use torii_reconcile::{ReconcilePlan, Reconciler};
+use torii_resource::Revision;
 use torii_rollout::{Record as _, Rollout, RolloutDocuments};
 use torii_store::{Change, Proposal, ResourceChange, View};
 
@@ -28,8 +30,16 @@ const MAX_FINISHED_BYTES: usize = 32 << 20;
 pub struct RolloutReconciler {
     api: Api,
     zones: InsightSource,
-    /// The name and the attempt of the rollout that was last admitted, and the roles by which it was.
-    admitted: Mutex<Option<(String, u32, Arc<AccessPolicy>)>>,
+    /// The rollout that was last admitted, and the roles by which it was.
+    admitted: Mutex<Option<(AdmittedAttempt, Arc<AccessPolicy>)>>,
+}
+
+#[derive(Debug, PartialEq)]
+struct AdmittedAttempt {
+    name: String,
+    attempt: u32,
+    /// The canaries must not take requests from a restriction that was written later.
+    newest_restriction: Option<Revision>,
 }
 
 impl Reconciler for RolloutReconciler {
@@ -80,13 +90,20 @@ impl RolloutReconciler {
         let (api, status) = (&self.api, &rollout.status);
         let (admission, policy) = (Admission { api, view, now }, api.access.at(view));
         admission.author(rollout)?;
+        let restrictions = RESTRICTION_KINDS.iter().flat_map(|kind| view.list(kind));
+        let current = AdmittedAttempt {
+            name: status.name.clone(),
+            attempt: status.attempt,
+            newest_restriction: restrictions.map(|own| own.modified.revision).max(),
+        };
         // Nothing that runs under the lock panics.
         let mut admitted = self.admitted.lock().unwrap_or_else(PoisonError::into_inner);
-        if !admitted.as_ref().is_some_and(|(name, attempt, own)| {
-            (name, *attempt) == (&status.name, status.attempt) && Arc::ptr_eq(own, &policy)
-        }) {
+        if !admitted
+            .as_ref()
+            .is_some_and(|(attempt, own)| *attempt == current && Arc::ptr_eq(own, &policy))
+        {
             admission.complete(rollout)?;
-            *admitted = Some((status.name.clone(), status.attempt, policy));
+            *admitted = Some((current, policy));
         }
         Ok(())
     }

@@ -152,7 +152,7 @@ impl Zone {
     /// - `gateway LISTENER=HOSTNAME...`
     /// - `route NAME HOSTNAME PATH [RULE]`
     /// - `policy NAME TARGET[#SECTION] [EXEMPT_ROUTE]`, which refuses everyone. The gateway is called `edge`.
-    fn document(&self, text: &str) -> String {
+    pub(crate) fn document(&self, text: &str) -> String {
         let (words, is_kuma) = (Vec::from_iter(text.split(' ')), self.api != "HTTPRoute");
         let word = |index: usize, default| words.get(index).copied().unwrap_or(default);
         let document = match words[0] {
