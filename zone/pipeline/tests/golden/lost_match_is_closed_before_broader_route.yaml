@@ -13,6 +13,7 @@ spec:
   parentRefs: [{name: edge}]
   rules:
   - {name: help, matches: [{path: {type: PathPrefix, value: /admin/help}}], backendRefs: [{name: shop, port: 80}]}
+  - {matches: [{path: {type: PathPrefix, value: /admin}}], backendRefs: [{name: shop, port: 80}]}
   - {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: shop, port: 80}]}
 ---
 type: AuthorizationPolicy

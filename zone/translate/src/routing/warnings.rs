@@ -7,7 +7,7 @@ use torii_ir::{
     self as ir, Action, DiagnosticLocation, Diagnostics, PathMatch, PathRewrite, RedirectPort,
     TieBreak,
 };
-use torii_resource::http_match;
+use torii_resource::{edge, http_match};
 use torii_status_proto::status::v1::Severity;
 
 use super::RouteSource;
@@ -70,13 +70,27 @@ pub(super) fn find<R>(
         .into_values()
         .map(|route| (route, source.redirect_loop_warning()));
     let mut report = Diagnostics::default();
+    let is_closed = |route: &ir::Route| edge::is_restriction(route.id.resource.kind);
+    let closed = Vec::from_iter(host.routes.iter().filter(|own| is_closed(own)));
     for (route, reason) in shadowed.into_iter().chain(loops) {
-        if source.warns_on(&host.domain, route) {
+        if !is_closed(route) && source.warns_on(&host.domain, route) {
             let location = DiagnosticLocation {
                 xds_name: table,
                 resource: &route.source.resource.key(),
             };
-            report.note(location, &*route.source.field, reason);
+            let field = &*route.source.field;
+            if closed
+                .iter()
+                .any(|own| own.matcher == route.matcher && own.precedence(route).is_lt())
+            {
+                let reason = format!(
+                    "answers 500 on host {}, because these requests have lost a restriction: add this route to the targetRefs of the policy that reports RequestsClosed",
+                    host.domain
+                );
+                report.note_as(Severity::Error, location, field, reason);
+            } else {
+                report.note(location, field, reason);
+            }
         }
     }
     report
