@@ -9,6 +9,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -65,7 +66,8 @@ def execute(name, history, stop_at=None):
     # `isolate` removes its cgroups after SIGTERM, and `unshare` ignores that signal.
     is_cluster = "cluster" in history.options
     isolate = ["timeout", "--foreground", f"--signal={'TERM' if is_cluster else 'KILL'}", str(HISTORY_SECONDS), *([TEST_DIR / "isolate"] if is_cluster else ISOLATE)]
-    command = [*isolate, sys.executable, "-m", "chaos.product.worker", *([stop_at] if stop_at else [])]
+    # When this process ends, SIGALRM makes `timeout` act at once.
+    command = ["setpriv", "--pdeathsig=ALRM", *isolate, sys.executable, "-m", "chaos.product.worker", *([stop_at] if stop_at else [])]
     with (directory / "steps.txt").open("w") as log:
         subprocess.run(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
     result = directory / "result.json"
@@ -199,6 +201,7 @@ def problems_of(outcomes, results, min_pairs):
 
 
 def main():
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     arguments = parse_arguments()
     tasks = [(f"file-{number}-{path.stem}", read_history(path)) for number, path in enumerate(arguments.history, 1)]
     for failure in known.KNOWN:
