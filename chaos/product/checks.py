@@ -24,6 +24,7 @@ def everything(session):
     stored_versions(session)
     changes_take_effect(session)
     expectations_come_true(session)
+    every_client_sends(session)
     facts_hold(session)
     failures_are_red(session)
     successes_are_green(session)
@@ -134,6 +135,15 @@ def expectations_come_true(session):
         results = "; ".join(sorted(set(map(str, list(client.results)[-4:]))))
         session.report("not-enforced" if client.flow.is_intruder else "never-served", f"got {results}", client.flow)
     session.state.failing_over = {flow for flow in session.traffic.working() if session.traffic.clients[flow].expectation.is_failover}
+
+
+def every_client_sends(session):
+    """Otherwise the next step could repair a route between two requests of a rare client."""
+    clients = [client for client in session.traffic.clients.values() if client.confirmed_at and client.flow.proxy not in session.state.down]
+    start = time.monotonic()
+    for client in clients:
+        client.last_start = 0
+    session.wait(lambda: [client for client in clients if not client.since(start)], TIMEOUT_SECONDS)
 
 
 def is_green(read):
