@@ -31,6 +31,7 @@ OPTIONS = {
 }
 PARTS = {"east": ["east-zone", "east-gateway", "replica", "global"], "west": ["west-zone", "west-gateway"]}
 MANNERS = "drop|reset|one-way|lose"
+ARGUMENTS = {"team": (*model.TEAMS, model.PLATFORM), "route": (*model.PATHS, "tcp"), "extent": ("alone", "with-policy")}
 EPISODES = 4
 FOCUS = 0.85
 
@@ -135,8 +136,14 @@ class History:
 
     @classmethod
     def parse(cls, document):
-        """Raises `ValueError` for an unknown API, option or action, and for a step with too few or too many words."""
-        history = cls(document.get("api", "HTTPRoute"), tuple(document.get("options", ())), tuple(document["steps"]))
+        """Raises `ValueError` for a document of another shape, and for unknown or missing words."""
+        if not isinstance(document, dict) or not {"steps"} <= document.keys() <= {"api", "options", "steps"}:
+            raise ValueError("a history must have `steps`, and may have only `api` and `options` besides")
+        api, options, steps = str(document.get("api", "HTTPRoute")), document.get("options", []), document["steps"]
+        for entries in (options, steps):
+            if not isinstance(entries, list) or not all(isinstance(entry, str) and entry.strip() for entry in entries):
+                raise ValueError("`options` and `steps` must be lists of text")
+        history = cls(api, consistent(api, options), tuple(steps))
         unknown = ({history.api} - set(model.APIS)) | (set(history.options) - {*OPTIONS, "cluster"}) | ({step.split()[0] for step in history.steps} - set(ACTIONS))
         if unknown:
             raise ValueError(f"the history has an unknown API, option or action: {', '.join(sorted(unknown))}")
@@ -144,6 +151,9 @@ class History:
             parameters = list(inspect.signature(ACTIONS[name]).parameters)[1:]
             if len(arguments) != len(parameters):
                 raise ValueError(f"a step has the wrong number of words. Write `{name} {' '.join(parameters).upper()}`")
+            for parameter, word in zip(parameters, arguments):
+                if word not in ARGUMENTS.get(parameter, [word]):
+                    raise ValueError(f"the {parameter} of `{name}` cannot be {word}. Write one of: {', '.join(ARGUMENTS[parameter])}")
         return history
 
     def document(self):

@@ -73,7 +73,13 @@ def test_every_kind_has_an_action():
 def test_every_action_is_generated():
     expected = {name for name, function in ACTIONS.items() if function.__module__ != sabotage.__name__}
     assert {step.split()[0] for step in generated_steps()} == expected
-    History.parse({"steps": generated_steps()})
+    History.parse({"steps": list(generated_steps())})
+
+
+@pytest.mark.parametrize("document", [None, {"steps": "apply"}, {"steps": [""]}, {"steps": [], "option": []}, {"steps": ["rename shop admin alon"]}])
+def test_malformed_history_is_rejected(document):
+    with pytest.raises(ValueError):
+        History.parse(document)
 
 
 def test_seed_determines_history_in_every_process():
