@@ -45,13 +45,6 @@ N1:
   history:
     steps: [patch rejected, apply, recover]
 
-N3:
-  summary: While a patch takes a gateway down, status has an error, but shows each of its routes as served.
-  symptoms:
-    - {checks: [false-green], when: [breaking-patch, surface REST]}
-  history:
-    steps: [patch valid, apply, check, patch remove-listeners, apply]
-
 N4:
   summary: After a rotation of the control plane's CA, `torii run` no longer applies its files.
   symptoms:
