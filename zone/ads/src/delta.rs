@@ -10,6 +10,7 @@ use crate::frames::{FrameWriter, FramedMessage, field_len};
 use crate::message::{Acknowledgement, SessionRequest, SessionResponse};
 use crate::session::XdsVariant;
 use crate::stream::XdsProtocol;
+use torii_render::wire::tag;
 
 /// The `DeltaAggregatedResources` protocol. Stateless.
 #[derive(Debug, Default)]
@@ -65,34 +66,23 @@ impl XdsProtocol for Delta {
             .iter()
             .map(|resource| Sizes::new(response.type_url, resource))
             .collect();
-        let resources = sizes.iter().map(|size| field_len(RESOURCES, size.resource));
+        let resources = sizes
+            .iter()
+            .map(|size| field_len(tag::delta_discovery_response::RESOURCES, size.resource));
         let bodies = response.upserts.iter().map(|resource| &resource.body);
         let mut writer = FrameWriter::new(head.len() + resources.sum::<usize>(), bodies);
         writer.raw(&head);
         for (resource, size) in response.upserts.iter().zip(&sizes) {
-            writer.begin(RESOURCES, size.resource);
-            writer.string(VERSION, resource.version.as_str());
-            writer.string(NAME, &resource.name);
-            writer.begin(RESOURCE, size.any);
-            writer.string(TYPE_URL, response.type_url.as_str());
-            writer.bytes(VALUE, &resource.body);
+            writer.begin(tag::delta_discovery_response::RESOURCES, size.resource);
+            writer.string(tag::resource::VERSION, resource.version.as_str());
+            writer.string(tag::resource::NAME, &resource.name);
+            writer.begin(tag::resource::RESOURCE, size.any);
+            writer.string(tag::any::TYPE_URL, response.type_url.as_str());
+            writer.bytes(tag::any::VALUE, &resource.body);
         }
         writer.finish()
     }
 }
-
-/// `DeltaDiscoveryResponse.resources`
-const RESOURCES: u32 = 2;
-/// `Resource.version`
-const VERSION: u32 = 1;
-/// `Resource.resource`
-const RESOURCE: u32 = 2;
-/// `Resource.name`
-const NAME: u32 = 3;
-/// `Any.type_url`
-const TYPE_URL: u32 = 1;
-/// `Any.value`
-const VALUE: u32 = 2;
 
 /// Encoded lengths of a `Resource` and of the `Any` inside it.
 struct Sizes {
@@ -102,11 +92,11 @@ struct Sizes {
 
 impl Sizes {
     fn new(type_url: TypeUrl, xds_resource: &XdsResource) -> Self {
-        let any = field_len(TYPE_URL, type_url.as_str().len())
-            + field_len(VALUE, xds_resource.body.len());
-        let resource = field_len(VERSION, xds_resource.version.as_str().len())
-            + field_len(NAME, xds_resource.name.len())
-            + field_len(RESOURCE, any);
+        let any = field_len(tag::any::TYPE_URL, type_url.as_str().len())
+            + field_len(tag::any::VALUE, xds_resource.body.len());
+        let resource = field_len(tag::resource::VERSION, xds_resource.version.as_str().len())
+            + field_len(tag::resource::NAME, xds_resource.name.len())
+            + field_len(tag::resource::RESOURCE, any);
         Self { resource, any }
     }
 }

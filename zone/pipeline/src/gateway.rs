@@ -16,7 +16,7 @@ use torii_render::GatewayRenderer;
 use torii_render::ecds::RateLimitFilters;
 use torii_render::{Rendered, XdsSnapshot};
 
-pub use per_proxy::{PerProxyInput, PerProxyRenderer};
+pub use per_proxy::{PerProxyInput, PerProxyRenderer, TableForms};
 
 /// The resources shared by all proxies of a gateway group: everything except listeners, connection
 /// limits and identity certificates.

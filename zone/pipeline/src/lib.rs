@@ -19,7 +19,8 @@ mod zone_proxy;
 mod testing;
 
 pub use gateway::{
-    GroupRenderer, PerProxyInput, PerProxyRenderer, Renderer, SharedResources, render_gateway,
+    GroupRenderer, PerProxyInput, PerProxyRenderer, Renderer, SharedResources, TableForms,
+    render_gateway,
 };
 pub use interner::XdsInterner;
 pub use json::{ConfigDocument, RedactionMode};

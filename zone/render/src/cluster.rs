@@ -22,6 +22,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use crate::policy::{circuit_breaker, health_check, load_balancer, panic_threshold};
 use crate::resource::XdsResource;
 use crate::tls::{context, service};
+use crate::wire::tag;
 use crate::{endpoint, http, stats, unsent, wire};
 
 /// Buffer limit of a downstream or upstream connection, in bytes.
@@ -40,9 +41,6 @@ const CONNECTION_WINDOW: u32 = MAX_CONCURRENT_STREAMS * STREAM_WINDOW;
 /// Time after which an mTLS connection to another proxy gets no new requests. A zone ingress selects
 /// an instance per connection, so a connection that lasted would send all requests to one instance.
 const MAX_MESH_CONNECTION_MILLIS: u32 = 30_000;
-
-/// Field number of `Cluster.load_assignment`.
-const LOAD_ASSIGNMENT: u32 = 33;
 
 /// Renders a cluster. One in the mesh or of a Service gets its endpoints over EDS, under the same name.
 /// `system_ca` is the path of the trust store on the proxy's host.
@@ -151,7 +149,7 @@ fn encode_external(
     let mut body = cluster.encode_to_vec();
     wire::append(
         &mut body,
-        LOAD_ASSIGNMENT,
+        tag::cluster::LOAD_ASSIGNMENT,
         &endpoint::encode_inline(service, endpoints),
     );
     for ExternalEndpoint { endpoint, tls, .. } in endpoints {
@@ -159,7 +157,11 @@ fn encode_external(
             let socket = context::upstream_external(tls, system_ca);
             let metadata = endpoint::encode_metadata(endpoint);
             let socket_match = context::socket_match(&endpoint.host, &metadata, &socket);
-            wire::append(&mut body, context::SOCKET_MATCHES_FIELD, &socket_match);
+            wire::append(
+                &mut body,
+                tag::cluster::TRANSPORT_SOCKET_MATCHES,
+                &socket_match,
+            );
         }
     }
     Bytes::from(body)

@@ -20,18 +20,10 @@ use torii_proto::envoy::config::endpoint::v3::{
 use torii_proto::envoy::google::protobuf::value::Kind;
 
 use crate::resource::XdsResource;
-use crate::wire;
+use crate::wire::{self, tag};
 
 /// The largest priority that Envoy accepts.
 const MAX_PRIORITY: u32 = 128;
-/// Field number of `ClusterLoadAssignment.endpoints`.
-const ENDPOINTS: u32 = 2;
-/// Field number of `LocalityLbEndpoints.lb_endpoints`.
-const LB_ENDPOINTS: u32 = 2;
-/// Field number of `LbEndpoint.metadata`.
-const METADATA: u32 = 3;
-/// Field number of `Metadata.filter_metadata`.
-const FILTER_METADATA: u32 = 1;
 
 /// Encodes the metadata of an endpoint, which is its tags without the service tag.
 pub fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
@@ -150,7 +142,7 @@ fn encode_assignment(
     }
     .encode_to_vec();
     for group in groups {
-        wire::append(&mut body, ENDPOINTS, &group);
+        wire::append(&mut body, tag::cluster_load_assignment::ENDPOINTS, &group);
     }
     body
 }
@@ -177,7 +169,7 @@ fn encode_locality(
     for address in addresses {
         wire::append(
             &mut group,
-            LB_ENDPOINTS,
+            tag::locality_lb_endpoints::LB_ENDPOINTS,
             &encode_lb_endpoint(address, is_fallback),
         );
     }
@@ -212,8 +204,8 @@ fn encode_lb_endpoint(address: &Endpoint, is_fallback: bool) -> Vec<u8> {
         ];
         wire::append(
             &mut body,
-            METADATA,
-            &wire::encode_map(FILTER_METADATA, metadata),
+            tag::lb_endpoint::METADATA,
+            &wire::encode_map(tag::metadata::FILTER_METADATA, metadata),
         );
     }
     body

@@ -2,17 +2,13 @@
 
 use prost::encoding;
 
+use crate::wire::tag;
 use torii_proto::envoy::google::protobuf::Any;
-
-/// Field number of `FilterConfig.config`.
-const CONFIG_FIELD: u32 = 1;
-/// Field number of `FilterConfig.disabled`.
-const DISABLED_FIELD: u32 = 3;
 
 /// Returns a configuration that disables a filter.
 pub(crate) fn disabled() -> Any {
     let mut value = Vec::new();
-    encoding::bool::encode(DISABLED_FIELD, &true, &mut value);
+    encoding::bool::encode(tag::filter_config::DISABLED, &true, &mut value);
     to_any(value)
 }
 
@@ -20,7 +16,7 @@ pub(crate) fn disabled() -> Any {
 /// must be present but empty.
 pub(crate) fn enabled() -> Any {
     let mut value = Vec::new();
-    encoding::message::encode(CONFIG_FIELD, &Any::default(), &mut value);
+    encoding::message::encode(tag::filter_config::CONFIG, &Any::default(), &mut value);
     to_any(value)
 }
 

@@ -27,7 +27,7 @@ use crate::dp_features::DEFAULT_SYSTEM_CA;
 use crate::mesh::zone_proxy;
 use crate::policy::{collector, metrics};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::slot::{self, SlotFilters};
+use crate::slot;
 use crate::tls::secret;
 use crate::{cluster, endpoint};
 
@@ -148,7 +148,7 @@ impl GatewayRenderer {
                 .or_default()
                 .update(name, table)
             {
-                filters = Some(SlotFilters::named_in(&resource.body));
+                filters = Some(resource.filters);
                 snapshot.upsert(TypeUrl::Route, resource);
             }
             if let Some(filters) = filters {

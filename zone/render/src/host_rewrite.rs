@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::gateway::route::VIRTUAL_HOSTS;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
-use crate::wire;
+use crate::wire::{self, tag};
 
 /// The result for each encoded virtual host of a route configuration. `None` means unchanged.
 type RewrittenHosts = BTreeMap<Bytes, Option<Vec<u8>>>;
@@ -40,7 +39,7 @@ impl HostRewriter {
             };
             let mut hosts = RewrittenHosts::new();
             let body = applies(resource).then(|| {
-                wire::rewrite_fields(&resource.body, &[VIRTUAL_HOSTS], |host| {
+                wire::rewrite_fields(&resource.body, &[tag::table::VIRTUAL_HOSTS], |host| {
                     let result = previous.remove(host).unwrap_or_else(|| change(host));
                     // The old key would keep the whole previous body in memory.
                     hosts.insert(host.clone(), result.clone());
@@ -77,7 +76,7 @@ mod tests {
     fn snapshot(hosts: &[&str]) -> XdsSnapshot {
         let mut body = Vec::new();
         for host in hosts {
-            wire::append(&mut body, VIRTUAL_HOSTS, host.as_bytes());
+            wire::append(&mut body, tag::table::VIRTUAL_HOSTS, host.as_bytes());
         }
         let mut snapshot = XdsSnapshot::new();
         snapshot.insert(TypeUrl::Route, XdsResource::from_body("t", body.into()));

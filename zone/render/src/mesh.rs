@@ -25,12 +25,8 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use crate::filters::enabled_filter;
 use crate::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
 use crate::policy::{access_log, tracing};
+use crate::wire::tag;
 use crate::{XdsResource, wire};
-
-/// Field number of `Listener.metadata`.
-const METADATA_FIELD: u32 = 6;
-/// Field number of `Metadata.filter_metadata`.
-const FILTER_METADATA_FIELD: u32 = 1;
 
 const HTTP_FILTER: &str = "envoy.filters.network.http_connection_manager";
 const TCP_FILTER: &str = "envoy.filters.network.tcp_proxy";
@@ -51,8 +47,8 @@ fn encode_listener(listener: Listener, tags: &Tags) -> XdsResource {
     let mut body = listener.encode_to_vec();
     wire::append(
         &mut body,
-        METADATA_FIELD,
-        &wire::encode_map(FILTER_METADATA_FIELD, tags),
+        tag::listener::METADATA,
+        &wire::encode_map(tag::metadata::FILTER_METADATA, tags),
     );
     XdsResource::from_body(listener.name, Bytes::from(body))
 }

@@ -1,7 +1,5 @@
 //! Encoded xDS resources and per-proxy snapshots. Each resource is encoded once and versioned by a
 //! hash of its content.
-//!
-//! This module is independent of gateways, policies and ADS sessions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,6 +19,8 @@ use torii_proto::envoy::config::route::v3::{RouteConfiguration, ScopedRouteConfi
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::runtime::v3::Runtime;
+
+use crate::slot::SlotFilters;
 
 /// The resource types that Torii serves over xDS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -180,6 +180,8 @@ pub struct XdsResource {
     pub extensions: Vec<Arc<str>>,
     /// Secrets (SDS) that a cluster or listener references. Sorted and unique.
     pub secrets: Vec<Arc<str>>,
+    /// The filters of the edge policies that a slot holds, or that a route configuration configures.
+    pub filters: SlotFilters,
     /// Whether a listener uses scoped routes (SRDS), in which case Envoy subscribes to all scopes.
     pub scoped: bool,
     /// The shorter listener that a scoped one was converted from, which routes the same way.
@@ -191,10 +193,11 @@ pub struct XdsResource {
 impl XdsResource {
     /// Encodes a message. Use the `with_*` methods to add dependencies.
     pub fn new<M: XdsMessage>(name: impl Into<String>, message: &M) -> Self {
-        Self::from_body(name, Bytes::from(message.encode_to_vec()))
+        Self::from_body(name, Bytes::from(message.encode_to_vec())).with_decoded_filters(M::TYPE)
     }
 
-    /// Creates a resource from an encoded message.
+    /// Creates a resource from an encoded message. A slot or a gateway's route configuration also needs
+    /// its [`filters`](Self::filters).
     pub fn from_body(name: impl Into<String>, body: Bytes) -> Self {
         let name = name.into();
         Self {
@@ -206,6 +209,7 @@ impl XdsResource {
             routes: Vec::new(),
             extensions: Vec::new(),
             secrets: Vec::new(),
+            filters: SlotFilters::NONE,
             scoped: false,
             unscoped: None,
             shared_routes: None,
@@ -215,6 +219,20 @@ impl XdsResource {
     /// Returns the name as a shared string, without copying.
     pub fn shared_name(&self) -> Arc<str> {
         self.key.clone()
+    }
+
+    /// Sets the filters of the edge policies.
+    #[must_use]
+    pub fn with_filters(mut self, filters: SlotFilters) -> Self {
+        self.filters = filters;
+        self
+    }
+
+    /// Sets the filters of the edge policies from the body, which has this type.
+    #[must_use]
+    pub fn with_decoded_filters(mut self, type_url: TypeUrl) -> Self {
+        self.filters = SlotFilters::decode(type_url, &self.body);
+        self
     }
 
     /// Sets the clusters that this resource depends on.

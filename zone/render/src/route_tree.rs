@@ -21,25 +21,14 @@ use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::on_match::OnMatch as Outcome;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch};
 
-use crate::gateway::route::{self, ROUTES};
 use crate::host_rewrite::HostRewriter;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::route_summary::RouteSummary;
-use crate::wire;
+use crate::wire::view::{self, HostView};
+use crate::wire::{self, tag};
 
 /// Number of Envoy routes from which a virtual host becomes a tree.
 const MIN_ROUTES: usize = 100;
-
-/// Field number of `VirtualHost.matcher`.
-const MATCHER_FIELD: u32 = 21;
-/// Field number of `Matcher.matcher_tree`.
-const TREE_FIELD: u32 = 2;
-/// Field number of `Matcher.on_no_match`.
-const NO_MATCH_FIELD: u32 = 3;
-/// Field number of `MatcherTree.prefix_match_map`.
-const PREFIX_MAP_FIELD: u32 = 3;
-/// Field number of `MatchMap.map` and of `RouteList.routes`.
-const ENTRIES_FIELD: u32 = 1;
 
 /// Converts the large virtual hosts of one gateway group to matcher trees. Unchanged results are
 /// reused between calls.
@@ -71,7 +60,7 @@ impl RouteTrees {
 /// Returns whether a route configuration lacks the options that Envoy does not apply to a tree. Only
 /// a ProxyTemplate sets them.
 fn allows_trees(resource: &XdsResource) -> bool {
-    route::decode_config_options(&resource.body).is_some_and(|head| {
+    view::decode_config_options(&resource.body).is_some_and(|head| {
         !head.ignore_path_parameters_in_path_matching
             && !head.validate_clusters.is_some_and(|flag| flag.value)
     })
@@ -79,21 +68,20 @@ fn allows_trees(resource: &XdsResource) -> bool {
 
 /// Returns the encoded virtual host as a tree, or `None` if a tree would not shorten the search.
 fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
-    let (routes, others): (Vec<_>, Vec<_>) =
-        wire::fields(host).partition(|field| field.tag == ROUTES);
-    if routes.len() < MIN_ROUTES || others.iter().any(|field| field.tag == MATCHER_FIELD) {
+    let HostView { routes, settings } = HostView::new(host);
+    if routes.len() < MIN_ROUTES || view::values(&settings, tag::host::MATCHER).next().is_some() {
         return None;
     }
     let decoded = routes
         .iter()
-        .map(|field| RouteSummary::decode(&*field.content).ok()?.tree_route());
+        .map(|route| RouteSummary::decode(&**route).ok()?.tree_route());
     let decoded: Vec<_> = decoded.collect::<Option<_>>()?;
     let mut leaves = leaves::partition(&decoded, leaves::MIN_OWN_ROUTES);
     if leaves.len() < 2 {
         return None;
     }
     let unmatched = leaves.remove("");
-    let encode = |indexes: &[usize]| route_list(indexes.iter().map(|i| &routes[*i].content));
+    let encode = |indexes: &[usize]| route_list(indexes.iter().map(|i| &routes[*i]));
     let input = HttpRequestHeaderMatchInput {
         header_name: ":path".to_owned(),
     };
@@ -103,27 +91,26 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     }
     .encode_to_vec();
     let entries = leaves.iter().map(|(key, list)| (*key, encode(list)));
-    let entries = wire::encode_map(ENTRIES_FIELD, entries);
-    wire::append(&mut tree, PREFIX_MAP_FIELD, &entries);
+    let entries = wire::encode_map(tag::match_map::MAP, entries);
+    wire::append(&mut tree, tag::matcher_tree::PREFIX_MATCH_MAP, &entries);
     let mut matcher = Vec::new();
-    wire::append(&mut matcher, TREE_FIELD, &tree);
+    wire::append(&mut matcher, tag::matcher::MATCHER_TREE, &tree);
     if let Some(list) = unmatched {
-        wire::append(&mut matcher, NO_MATCH_FIELD, &encode(&list));
+        wire::append(&mut matcher, tag::matcher::ON_NO_MATCH, &encode(&list));
     }
-    let others: Vec<&[u8]> = others.iter().map(|field| field.raw).collect();
-    let mut output = others.concat();
-    wire::append(&mut output, MATCHER_FIELD, &matcher);
+    let mut output = settings.to_vec();
+    wire::append(&mut output, tag::host::MATCHER, &matcher);
     Some(output)
 }
 
 /// Encodes an `OnMatch` whose action is the list of these encoded routes.
 fn route_list<'a>(routes: impl Iterator<Item = &'a Bytes>) -> Vec<u8> {
     let mut list = Any {
-        type_url: "type.googleapis.com/envoy.config.route.v3.RouteList".to_owned(),
+        type_url: view::ROUTE_LIST.to_owned(),
         value: Vec::new(),
     };
     for route in routes {
-        wire::append(&mut list.value, ENTRIES_FIELD, route);
+        wire::append(&mut list.value, tag::route_list::ROUTES, route);
     }
     OnMatch {
         on_match: Some(Outcome::Action(extension("routes", list))),

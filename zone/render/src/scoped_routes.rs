@@ -24,13 +24,13 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::gateway::route;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
+use crate::wire::view;
 pub use paths::PathSplit;
 use paths::PathTables;
 use table::SplitRouteTable;
-pub(crate) use table::{insert_common, insert_host, remove_part};
+pub(crate) use table::{insert_part, remove_part};
 
 /// Internal header that holds a request's scope key, which consists of a listener prefix and the
 /// host.
@@ -166,7 +166,7 @@ impl ScopedRouteTables {
     /// Returns whether a route configuration needs a split form. Once it has one, it keeps it for the
     /// connections that drain.
     fn needs_split_form(&self, resource: &XdsResource) -> bool {
-        let head = route::decode_config_options(&resource.body);
+        let head = view::decode_config_options(&resource.body);
         !head.is_some_and(|head| table::is_part(&head))
             && (table::serves_any_host(&resource.name)
                 || self.split_tables.contains_key(resource.name.as_str())

@@ -16,9 +16,9 @@ mod limits;
 mod responses;
 
 use std::ops::{BitAnd, BitOr, Range, Sub};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use memchr::memmem::Finder;
+use prost::{Message as _, Name as _};
 
 use torii_ir::HttpPolicies;
 use torii_ir::name::SLOT_PREFIX;
@@ -29,10 +29,12 @@ use torii_proto::envoy::extensions::filters::http::filter_chain::v3::{
 use torii_proto::envoy::google::protobuf::Any;
 
 use crate::filters::Configs;
-use crate::resource::XdsResource;
+use crate::resource::{TypeUrl, XdsResource};
 use crate::wire;
+use crate::wire::view::{self, Node};
 
 pub use access::agent_cluster;
+pub use authentication::login_secrets;
 pub use closed::close_protected_routes;
 pub(crate) use responses::backend_cookie;
 pub use torii_ir::name::LOGIN_SECRET_PREFIX;
@@ -101,20 +103,51 @@ impl SlotFilters {
     /// Every filter.
     pub const ALL: Self = Self((1 << FILTERS.len()) - 1);
 
-    /// Returns the filters that an encoded slot holds, or that an encoded route table, virtual host or
-    /// route configures. Reading the bytes covers every form of table, also after a patch. A user's
-    /// text that looks like a name only adds an idle filter.
-    pub fn named_in(encoded: &[u8]) -> Self {
-        static PREFIX: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(FILTER_PREFIX));
-        let found = PREFIX.find_iter(encoded).filter_map(|start| {
-            // A name is preceded by its length.
-            let length = usize::from(*encoded.get(start.checked_sub(1)?)?);
-            let name = encoded.get(start + FILTER_PREFIX.len()..start + length)?;
-            FILTERS
-                .iter()
-                .position(|filter| filter.name.as_bytes() == name)
+    /// Returns the filters that an encoded slot holds, or that an encoded route table configures. This is
+    /// for a resource that a patch wrote or the agent received. Others have [`XdsResource::filters`].
+    pub fn decode(type_url: TypeUrl, body: &[u8]) -> Self {
+        match type_url {
+            TypeUrl::Route => Self::configured_by(Node::Table, body),
+            TypeUrl::ExtensionConfig => Self::held_by(body).unwrap_or_default(),
+            _ => Self::NONE,
+        }
+    }
+
+    /// Returns the filters that an encoded part of a route table configures.
+    pub(crate) fn configured_by(node: Node, message: &[u8]) -> Self {
+        let mut all = Self::NONE;
+        view::visit_filter_configs(node, message, &mut |name, _| {
+            all = all | Self::of_filter(name)
         });
-        found.fold(Self::NONE, |all, index| all | Self(1 << index))
+        all
+    }
+
+    fn held_by(slot: &[u8]) -> Option<Self> {
+        let config = TypedExtensionConfig::decode(slot).ok()?.typed_config?;
+        if config.type_url != FilterChainConfig::type_url() {
+            return None;
+        }
+        let chain = FilterChainConfig::decode(&*config.value)
+            .ok()?
+            .default_filter_chain?;
+        Some(
+            chain
+                .filters
+                .iter()
+                .map(|filter| Self::of_filter(filter.name.as_bytes()))
+                .collect(),
+        )
+    }
+
+    /// Returns the filter with this name in Envoy, if a slot can hold it.
+    fn of_filter(name: &[u8]) -> Self {
+        let Some(name) = name.strip_prefix(FILTER_PREFIX.as_bytes()) else {
+            return Self::NONE;
+        };
+        let index = FILTERS
+            .iter()
+            .position(|filter| filter.name.as_bytes() == name);
+        index.map_or(Self::NONE, |index| Self(1 << index))
     }
 
     /// Returns the filters that the slot with this name has when it is filled.
@@ -141,6 +174,12 @@ impl SlotFilters {
         all.iter()
             .enumerate()
             .filter_map(move |(index, filter)| (self.0 & 1 << index != 0).then_some(filter))
+    }
+}
+
+impl FromIterator<Self> for SlotFilters {
+    fn from_iter<I: IntoIterator<Item = Self>>(sets: I) -> Self {
+        sets.into_iter().fold(Self::NONE, BitOr::bitor)
     }
 }
 
@@ -202,7 +241,8 @@ pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
             filters: nested.collect(),
         }),
     };
-    XdsResource::new(name, &wire::extension(name, &content))
+    let body = wire::extension(name, &content).encode_to_vec();
+    XdsResource::from_body(name, body.into()).with_filters(filters)
 }
 
 /// Returns the configurations that give a route or virtual host the policies `own` in place of those

@@ -6,6 +6,8 @@
 //! appending it.
 
 mod fields;
+pub mod tag;
+pub(crate) mod view;
 
 use std::collections::BTreeMap;
 
@@ -24,7 +26,7 @@ use torii_proto::envoy::config::core::v3::{
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Any, Duration, UInt32Value, Value};
 
-pub(crate) use fields::{fields, rewrite_fields};
+pub(crate) use fields::rewrite_fields;
 
 /// Appends an encoded message as field `tag`.
 pub fn append(buffer: &mut Vec<u8>, tag: u32, body: &[u8]) {
@@ -46,7 +48,7 @@ pub fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
         };
         (*key, value.encode_to_vec())
     });
-    encode_map(1, values)
+    encode_map(tag::structure::FIELDS, values)
 }
 
 /// Encodes a `map<string, message>` as field `tag`. The caller must pass the entries in key order.

@@ -6,10 +6,8 @@ use std::sync::Arc;
 
 use torii_index::{GatewayGroupView, ProxyId, SidecarView};
 use torii_ir::SecretString;
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, XdsInterner};
-use torii_render::{
-    DataplaneFeatures, EcdsRouteTables, ProxyIdentity, Rendered, RouteTrees, ScopedRouteTables,
-};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms, XdsInterner};
+use torii_render::{DataplaneFeatures, ProxyIdentity, Rendered};
 
 use crate::metrics;
 
@@ -30,18 +28,14 @@ pub(super) struct GroupRenderers {
 #[derive(Clone, Debug)]
 struct GroupState {
     renderer: GroupRenderer,
-    ecds_routes: EcdsRouteTables,
-    scoped_tables: ScopedRouteTables,
-    route_trees: RouteTrees,
+    forms: TableForms,
 }
 
 impl Default for GroupState {
     fn default() -> Self {
         Self {
             renderer: GroupRenderer::with_host_tables(),
-            ecds_routes: EcdsRouteTables::default(),
-            scoped_tables: ScopedRouteTables::default(),
-            route_trees: RouteTrees::default(),
+            forms: TableForms::default(),
         }
     }
 }
@@ -172,17 +166,10 @@ impl GroupJob {
     fn run(mut self) -> (GroupKey, GroupState, Vec<RenderedProxy>) {
         let shared = self.state.renderer.render(&self.group_view);
         let members = self.members.into_iter();
-        let GroupState {
-            ecds_routes,
-            scoped_tables,
-            route_trees,
-            ..
-        } = &mut self.state;
+        let forms = &mut self.state.forms;
         let proxies = members.map(|(proxy_input, mut renderer)| {
             let mut rendered = renderer.render(&shared, &proxy_input);
-            let resources = renderer.convert_to_ecds(&shared, &rendered.resources, ecds_routes);
-            let resources = renderer.convert_to_scoped_routes(&resources, scoped_tables);
-            rendered.resources = route_trees.convert(&resources);
+            rendered.resources = renderer.encode(&shared, &rendered.resources, forms);
             RenderedProxy {
                 rendered,
                 id: proxy_input.proxy.id.clone(),

@@ -1,10 +1,11 @@
 //! Holds the index of a large host until Envoy has the route configurations that it selects from
 //! (decision 044), and keeps the old ones until Envoy has the index.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_render::slot::{LOGIN_SECRET_PREFIX, SlotFilters};
+use torii_render::slot::{LOGIN_SECRET_PREFIX, login_secrets};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use super::Session;
@@ -111,7 +112,7 @@ impl Session {
         // The old index may be less protected.
         let is_protected = |name: &&Arc<str>| {
             let table = snapshot.get(TypeUrl::Route, name);
-            table.is_some_and(|table| SlotFilters::named_in(&table.body).restricts())
+            table.is_some_and(|table| table.filters.restricts())
         };
         (has_rejected && !new.iter().any(is_protected)).then_some(Obstacle::Rejected)
     }
@@ -121,17 +122,19 @@ impl Session {
     fn lacks_login_secret(&self, tables: &[&Arc<str>], snapshot: &XdsSnapshot) -> bool {
         let routes = &self.types[TypeUrl::Route as usize];
         let secrets = &self.types[TypeUrl::Secret as usize];
-        let is_needed = |secret: &[u8]| {
-            let acked = tables.iter().filter_map(|name| routes.acked.get(*name));
-            let mut acked = acked.filter_map(|entry| entry.resource.as_ref());
-            acked.any(|table| table.body.windows(secret.len()).any(|part| part == secret))
-        };
+        let needed = LazyCell::new(|| {
+            tables
+                .iter()
+                .filter_map(|name| routes.acked.get(*name)?.resource.as_deref())
+                .flat_map(login_secrets)
+                .collect::<BTreeSet<_>>()
+        });
         !tables.is_empty()
             && snapshot.of_type(TypeUrl::Secret).any(|secret| {
                 secret.name.starts_with(LOGIN_SECRET_PREFIX)
                     && !secrets.acked.contains_key(&*secret.name)
                     && !secrets.is_quarantined(&secret.name, Some(secret))
-                    && is_needed(secret.name.as_bytes())
+                    && needed.contains(&secret.name)
             })
     }
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_render::slot::{self, SlotFilters};
-use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
+use torii_render::{TypeUrl, XdsSnapshot};
 
 use super::Session;
 use super::type_state::TypeState;
@@ -34,10 +34,6 @@ pub(super) struct SlotTransitions {
     is_stale: bool,
 }
 
-fn filters_of(slot: &XdsResource) -> SlotFilters {
-    SlotFilters::named_in(&slot.body)
-}
-
 impl SlotTransitions {
     /// Takes a configuration from the zone. Returns `false` for an older revision, so that Envoy is
     /// never rolled back.
@@ -54,7 +50,7 @@ impl SlotTransitions {
                 if before
                     .snapshot
                     .get(SLOTS, name)
-                    .is_some_and(|slot| !filters_of(slot).is_empty())
+                    .is_some_and(|slot| !slot.filters.is_empty())
                 {
                     self.retained.insert(name.clone());
                 }
@@ -98,10 +94,7 @@ impl SlotTransitions {
             // No request can use what Envoy never had, and keeping it would repeat the rejection forever.
             let held = held.of(name);
             self.is_stale |= held.is_empty() && self.retained.remove(name);
-            let needed = requested
-                .snapshot
-                .get(SLOTS, name)
-                .map(|slot| filters_of(slot));
+            let needed = requested.snapshot.get(SLOTS, name).map(|slot| slot.filters);
             rejected = rejected | (needed.unwrap_or_default() - held);
         }
         self.is_stale |= std::mem::replace(&mut self.rejected, rejected) != rejected;
@@ -123,7 +116,7 @@ impl SlotTransitions {
         for name in &self.retained {
             if requested
                 .get(SLOTS, name)
-                .is_some_and(|own| filters_of(own).is_empty())
+                .is_some_and(|own| own.filters.is_empty())
             {
                 snapshot.upsert(SLOTS, slot::render(name, SlotFilters::ALL));
             }
@@ -159,7 +152,7 @@ impl<'a> HeldFilters<'a> {
             let mut all = BTreeMap::new();
             for slot in slots.in_flight.iter().flat_map(|sent| &sent.upserts) {
                 let held = all.entry(&*slot.name).or_insert(SlotFilters::ALL);
-                *held = *held & filters_of(slot);
+                *held = *held & slot.filters;
             }
             all
         });
@@ -169,7 +162,7 @@ impl<'a> HeldFilters<'a> {
         let uncertain = slots.uncertain.get(name).into_iter().flatten();
         let versions = [acked].into_iter().chain(uncertain.map(Option::as_ref));
         versions.fold(in_flight, |held, slot| {
-            held & slot.map_or(SlotFilters::NONE, |slot| filters_of(slot))
+            held & slot.map_or(SlotFilters::NONE, |slot| slot.filters)
         })
     }
 }
@@ -206,7 +199,7 @@ impl Session {
                 .chain(slots.in_flight_names())
                 .filter(|name| slot::is_slot(name));
             let needed = changing.filter_map(|name| {
-                let needed = filters_of(snapshot.get(SLOTS, name)?);
+                let needed = snapshot.get(SLOTS, name)?.filters;
                 (!needed.is_empty()).then(|| needed - held.of(name))
             });
             needed.fold(SlotFilters::NONE, |all, own| all | own) - self.slots.rejected
@@ -219,7 +212,7 @@ impl Session {
         let waiting = pending.upserts.iter().filter(|name| {
             snapshot
                 .get(TypeUrl::Route, name)
-                .is_some_and(|table| !(filters_of(table) & missing).is_empty())
+                .is_some_and(|table| !(table.filters & missing).is_empty())
         });
         blocked.extend(waiting.cloned());
     }

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use torii_proto::envoy::service::discovery::v3::Resource;
+use torii_render::TypeUrl;
 use torii_render::slot::{SlotFilters, is_slot};
 
 use super::accepted::SavedResource;
@@ -21,11 +22,16 @@ pub(super) fn drop_outdated_slots(tables: &[Resource], saved_tables: &Saved, slo
     }
     let added = tables.iter().fold(SlotFilters::NONE, |all, table| {
         let saved = saved_tables.get(&table.name);
-        all | (filters(table) - saved.map_or(SlotFilters::NONE, |saved| filters(&saved.resource)))
+        all | (filters(TypeUrl::Route, table)
+            - saved.map_or(SlotFilters::NONE, |saved| {
+                filters(TypeUrl::Route, &saved.resource)
+            }))
     });
     slots.retain(|name, slot| {
         !is_slot(name)
-            || !((added & SlotFilters::of_slot(name)) - filters(&slot.resource)).restricts()
+            || !((added & SlotFilters::of_slot(name))
+                - filters(TypeUrl::ExtensionConfig, &slot.resource))
+            .restricts()
     });
 }
 
@@ -37,16 +43,19 @@ pub(super) fn drop_outdated_tables(slots: &[Resource], saved_slots: &Saved, tabl
         let saved = saved_slots.get(&slot.name);
         all | (saved.map_or_else(
             || SlotFilters::of_slot(&slot.name),
-            |saved| filters(&saved.resource),
-        ) - filters(slot))
+            |saved| filters(TypeUrl::ExtensionConfig, &saved.resource),
+        ) - filters(TypeUrl::ExtensionConfig, slot))
     });
     if lost.restricts() {
-        tables.retain(|_, table| !(filters(&table.resource) & lost).restricts());
+        tables.retain(|_, table| !(filters(TypeUrl::Route, &table.resource) & lost).restricts());
     }
 }
 
-/// Returns the filters that a slot holds or a table configures.
-fn filters(resource: &Resource) -> SlotFilters {
+/// Returns the filters that a slot holds or a table configures. Decoding them works with any zone and
+/// any saved file.
+fn filters(type_url: TypeUrl, resource: &Resource) -> SlotFilters {
     let body = resource.resource.as_ref();
-    body.map_or(SlotFilters::NONE, |any| SlotFilters::named_in(&any.value))
+    body.map_or(SlotFilters::NONE, |any| {
+        SlotFilters::decode(type_url, &any.value)
+    })
 }

@@ -20,8 +20,8 @@ use torii_render::render_listeners;
 use torii_render::slot;
 use torii_render::tls::secret;
 use torii_render::traffic_log;
+use torii_render::{PathSplit, RouteTrees, ScopedListeners, ScopedRouteTables};
 use torii_render::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
-use torii_render::{ScopedListeners, ScopedRouteTables};
 use torii_translate::upstream::system_ca;
 
 /// The inputs that are specific to one proxy of a group.
@@ -53,6 +53,32 @@ impl PerProxyInput {
             system_ca: Some(DEFAULT_SYSTEM_CA.into()),
             telemetry: AgentTelemetry::ASSUMED,
         }
+    }
+}
+
+/// The route tables of a gateway group in the forms in which they were last sent. The default allows
+/// every form.
+#[derive(Clone, Debug)]
+pub struct TableForms {
+    ecds: EcdsRouteTables,
+    scoped: Option<ScopedRouteTables>,
+    trees: Option<RouteTrees>,
+}
+
+impl TableForms {
+    /// Allows tables per host and path prefix only with `split`, and matcher trees only with `trees`.
+    pub fn new(split: Option<PathSplit>, trees: bool) -> Self {
+        Self {
+            ecds: EcdsRouteTables::default(),
+            scoped: split.map(ScopedRouteTables::new),
+            trees: trees.then(RouteTrees::default),
+        }
+    }
+}
+
+impl Default for TableForms {
+    fn default() -> Self {
+        Self::new(Some(PathSplit::default()), true)
     }
 }
 
@@ -128,30 +154,29 @@ impl PerProxyRenderer {
         Rendered::new(snapshot, report)
     }
 
-    /// Converts a rendered snapshot to its ECDS form, in which updates preserve connections and
-    /// rate limit counters. `tables` is the cache of the proxy's group.
-    pub fn convert_to_ecds(
+    /// Chooses the form of each route table of a rendered and patched `snapshot`, and returns what is
+    /// sent to Envoy (decisions 011, 012 and 044). `forms` is the cache of the proxy's group.
+    pub fn encode(
         &mut self,
         shared: &SharedResources,
         snapshot: &XdsSnapshot,
-        tables: &mut EcdsRouteTables,
+        forms: &mut TableForms,
     ) -> XdsSnapshot {
-        tables.convert(snapshot, &shared.rate_limits, &mut self.ecds)
+        let mut output = forms
+            .ecds
+            .convert(snapshot, &shared.rate_limits, &mut self.ecds);
+        if let Some(scoped) = &mut forms.scoped {
+            output = scoped.convert(&output, &mut self.scoped);
+        }
+        if let Some(trees) = &mut forms.trees {
+            output = trees.convert(&output);
+        }
+        output
     }
 
     /// Returns the renderer to use if the proxy is a sidecar.
     pub fn sidecar(&mut self) -> &mut SidecarRenderer {
         &mut self.sidecar
-    }
-
-    /// Converts the listeners with many hosts or a large one to scoped routes, with one route
-    /// configuration per virtual host or path prefix. `tables` is the cache of the proxy's group.
-    pub fn convert_to_scoped_routes(
-        &mut self,
-        snapshot: &XdsSnapshot,
-        tables: &mut ScopedRouteTables,
-    ) -> XdsSnapshot {
-        tables.convert(snapshot, &mut self.scoped)
     }
 }
 

@@ -262,5 +262,6 @@ fn build_resource(type_url: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, S
         return Err("the resource has no name".to_owned());
     }
     let dependencies = references::find(type_url, &body).map_err(|error| error.to_string())?;
-    Ok(dependencies.attach_to(XdsResource::from_body(name, Bytes::from(body))))
+    Ok(dependencies
+        .attach_to(XdsResource::from_body(name, Bytes::from(body)).with_decoded_filters(type_url)))
 }

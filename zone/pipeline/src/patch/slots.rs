@@ -71,7 +71,7 @@ pub(super) fn keep_enforced(
             patched.upsert(TypeUrl::ExtensionConfig, own.clone());
             restored.insert(own.name.clone());
         }
-        if restored.contains(&own.name) && !SlotFilters::named_in(&own.body).is_empty() {
+        if restored.contains(&own.name) && !own.filters.is_empty() {
             let reason = format!(
                 "cannot remove or change the HTTP filter {}, which enforces the edge policies: delete those instead, or narrow the 'match'",
                 own.name
@@ -120,7 +120,7 @@ fn restore_filters(manager: &mut HttpConnectionManager, generated: &XdsSnapshot)
 
 /// Returns whether a virtual host or route is still there, but without a filter of the slot.
 fn drops_policies(before: &XdsResource, after: &XdsResource) -> bool {
-    if !SlotFilters::named_in(&before.body).restricts() {
+    if !before.filters.restricts() {
         return false;
     }
     let (before, after) = (configured_filters(before), configured_filters(after));

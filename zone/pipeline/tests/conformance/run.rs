@@ -8,10 +8,8 @@ use std::thread;
 use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_explain::explain;
 use torii_index::GatewayView;
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{
-    EcdsRouteTables, PathSplit, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot,
-};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms};
+use torii_render::{PathSplit, TypeUrl, XdsSnapshot};
 
 use crate::client::Client;
 use crate::compare::differences;
@@ -80,16 +78,8 @@ fn render_snapshot(view: &GatewayView, limits: Option<PathSplit>) -> XdsSnapshot
     let shared = GroupRenderer::default().render(&view.group);
     let mut renderer = PerProxyRenderer::default();
     let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
-    let ecds = renderer.convert_to_ecds(
-        &shared,
-        &rendered.resources,
-        &mut EcdsRouteTables::default(),
-    );
-    let Some(limits) = limits else {
-        return ecds;
-    };
-    let scoped = renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::new(limits));
-    RouteTrees::default().convert(&scoped)
+    let mut forms = TableForms::new(limits, limits.is_some());
+    renderer.encode(&shared, &rendered.resources, &mut forms)
 }
 
 /// Returns whether a snapshot has a matcher tree, a scoped listener, and tables per path prefix.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use torii_index::{Index, ProxyId};
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, TypeUrl, XdsSnapshot, split_sidecar_listeners};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms};
+use torii_render::{TypeUrl, XdsSnapshot, split_sidecar_listeners};
 use torii_resource::{ResourceKey, Revision};
 
 use crate::sidecar;
@@ -28,7 +28,7 @@ struct Fixture {
     index: Index,
     renderer: GroupRenderer,
     proxy_renderer: PerProxyRenderer,
-    tables: EcdsRouteTables,
+    tables: TableForms,
     created: BTreeMap<ResourceKey, Revision>,
 }
 
@@ -38,7 +38,7 @@ impl Fixture {
             index: Index::new(""),
             renderer: GroupRenderer::default(),
             proxy_renderer: PerProxyRenderer::default(),
-            tables: EcdsRouteTables::default(),
+            tables: TableForms::new(None, false),
             created: BTreeMap::new(),
         };
         fixture.put(RESOURCES);
@@ -74,15 +74,13 @@ impl Fixture {
             .proxy_renderer
             .render(&shared, &PerProxyInput::new(view.proxy.clone()));
         assert_eq!(rendered.errors, []);
-        let snapshot =
-            self.proxy_renderer
-                .convert_to_ecds(&shared, &rendered.resources, &mut self.tables);
+        let snapshot = self
+            .proxy_renderer
+            .encode(&shared, &rendered.resources, &mut self.tables);
         // The cached result must equal an uncached one.
-        let mut fresh = (PerProxyRenderer::default(), EcdsRouteTables::default());
+        let mut fresh = (PerProxyRenderer::default(), TableForms::new(None, false));
         assert_eq!(
-            fresh
-                .0
-                .convert_to_ecds(&shared, &rendered.resources, &mut fresh.1),
+            fresh.0.encode(&shared, &rendered.resources, &mut fresh.1),
             snapshot
         );
         snapshot

@@ -6,10 +6,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use torii_index::{Index, ProxyId};
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{
-    EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot,
-};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms};
+use torii_render::{Rendered, TypeUrl, XdsSnapshot};
 
 use crate::gateway_api_updates::{gateway, route, secret, service};
 use crate::support::{changes, parse_resources};
@@ -20,9 +18,7 @@ mod policies;
 #[derive(Default)]
 struct Caches {
     proxy: PerProxyRenderer,
-    ecds: EcdsRouteTables,
-    scoped: ScopedRouteTables,
-    trees: RouteTrees,
+    forms: TableForms,
 }
 
 struct Zone {
@@ -69,10 +65,8 @@ fn render(index: &Index, group: &mut GroupRenderer, caches: &mut Caches) -> Rend
     let shared = group.render(&view.group);
     let proxy = &mut caches.proxy;
     let rendered = proxy.render(&shared, &PerProxyInput::new(view.proxy.clone()));
-    let resources = proxy.convert_to_ecds(&shared, &rendered.resources, &mut caches.ecds);
-    let resources = proxy.convert_to_scoped_routes(&resources, &mut caches.scoped);
     Rendered {
-        resources: caches.trees.convert(&resources),
+        resources: proxy.encode(&shared, &rendered.resources, &mut caches.forms),
         ..rendered
     }
 }
@@ -139,6 +133,19 @@ fn route_changes_only_table_of_its_host() {
     assert_eq!(changed(&added.resources, &zone.render().resources), [table]);
     zone.write(&host(999, "a"), false);
     assert_eq!(zone.render(), before);
+}
+
+#[test]
+fn header_value_that_names_filter_fills_no_slot() {
+    let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
+    let matches = "matches: [{headers: [{name: x, value: torii.policy.login}]}], backendRefs";
+    zone.write(
+        &route("HTTPRoute", "r", "l0", "a.com", &["a"]).replace("backendRefs", matches),
+        true,
+    );
+    for (_, resource) in zone.render().resources.iter() {
+        assert!(resource.filters.is_empty(), "{resource:?}");
+    }
 }
 
 #[test]

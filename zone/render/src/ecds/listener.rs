@@ -25,16 +25,13 @@ use torii_proto::envoy::google::protobuf::Any;
 
 use crate::filters::rate_limit::{FILTER, ecds_filter_names};
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::wire::{self, ecds_source};
+use crate::wire::view;
+use crate::wire::{self, ecds_source, tag};
 
-/// Field numbers of `Listener.filter_chains` and `Listener.default_filter_chain`.
-const CHAIN_FIELDS: [u32; 2] = [3, 25];
-/// Field number of `FilterChain.filter_chain_match`.
-const CHAIN_MATCH_FIELD: u32 = 1;
-/// Field number of `FilterChain.filters`.
-const FILTERS_FIELD: u32 = 3;
-/// Field number of `HttpConnectionManager.http_filters`.
-pub(super) const HTTP_FILTERS_FIELD: u32 = 5;
+const CHAIN_FIELDS: [u32; 2] = [
+    tag::listener::FILTER_CHAINS,
+    tag::listener::DEFAULT_FILTER_CHAIN,
+];
 
 /// A converted listener and the ECDS resources that it references.
 #[derive(Debug)]
@@ -102,7 +99,7 @@ pub(crate) fn rewrite_filters(
 ) -> Option<Bytes> {
     let body = wire::rewrite_fields(&original.body, &CHAIN_FIELDS, |chain| {
         let name = format!("{}:{}", original.name, chain_server_names(chain));
-        wire::rewrite_fields(chain, &[FILTERS_FIELD], |filter| {
+        wire::rewrite_fields(chain, &[tag::filter_chain::FILTERS], |filter| {
             let mut filter = Filter::decode(filter.clone()).ok()?;
             let Some(ConfigType::TypedConfig(config)) = filter.config_type.take() else {
                 return None;
@@ -143,8 +140,8 @@ pub(crate) fn with_body(
 
 /// Returns the server names that a filter chain matches, or `*`.
 fn chain_server_names(chain: &Bytes) -> String {
-    let chain_match = wire::fields(chain).find(|field| field.tag == CHAIN_MATCH_FIELD);
-    let chain_match = chain_match.and_then(|field| FilterChainMatch::decode(field.content).ok());
+    let chain_match =
+        FilterChainMatch::decode(view::value(chain, tag::filter_chain::FILTER_CHAIN_MATCH)).ok();
     match chain_match.map(|chain_match| chain_match.server_names) {
         Some(names) if !names.is_empty() => names.join(","),
         _ => ANY_HOST.to_owned(),
@@ -155,18 +152,13 @@ fn chain_server_names(chain: &Bytes) -> String {
 /// it, they are disabled until a route enables them, unless a patch may change the route. Returns
 /// `None` if a ProxyTemplate removed the inline filter.
 fn with_rate_limit_filters(config: Any) -> Option<Any> {
-    let mut value = Vec::with_capacity(config.value.len());
-    let mut inserted = false;
-    for field in wire::fields(&Bytes::from(config.value)) {
-        value.extend_from_slice(field.raw);
-        if inserted || field.tag != HTTP_FILTERS_FIELD {
-            continue;
-        }
-        let inline = HttpFilter::decode(field.content).ok()?;
+    let value = view::splice(&config.value, tag::manager::HTTP_FILTERS, |encoded| {
+        let inline = HttpFilter::decode(encoded).ok()?;
         if inline.name != FILTER {
-            continue;
+            return None;
         }
-        inserted = true;
+        let mut value = Vec::new();
+        wire::append(&mut value, tag::manager::HTTP_FILTERS, encoded);
         for name in ecds_filter_names() {
             let source = ecds_source(LocalRateLimit::type_url());
             let filter = HttpFilter {
@@ -175,10 +167,15 @@ fn with_rate_limit_filters(config: Any) -> Option<Any> {
                 config_type: Some(HttpConfigType::ConfigDiscovery(source)),
                 ..HttpFilter::default()
             };
-            wire::append(&mut value, HTTP_FILTERS_FIELD, &filter.encode_to_vec());
+            wire::append(
+                &mut value,
+                tag::manager::HTTP_FILTERS,
+                &filter.encode_to_vec(),
+            );
         }
-    }
-    inserted.then_some(Any {
+        Some(value)
+    })?;
+    Some(Any {
         type_url: config.type_url,
         value,
     })

@@ -21,18 +21,11 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
-use crate::ecds::listener::{HTTP_FILTERS_FIELD, rewrite_filters, tcp_proxy_resource, with_body};
+use crate::ecds::listener::{rewrite_filters, tcp_proxy_resource, with_body};
 use crate::filters::permission;
-use crate::gateway::route::decode_config_head;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::wire::{self, ecds_source};
-
-/// Field number of `HttpConnectionManager.rds`.
-const RDS_FIELD: u32 = 3;
-/// Field number of `HttpConnectionManager.route_config`.
-const ROUTE_CONFIG_FIELD: u32 = 4;
-/// Field number of `RouteConfiguration.name`.
-const NAME_FIELD: u32 = 1;
+use crate::wire::view;
+use crate::wire::{self, ecds_source, tag};
 
 /// Converts a sidecar's snapshot to a form in which a change of destinations does not drain
 /// connections.
@@ -111,14 +104,13 @@ pub fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsRes
 }
 
 fn has_rbac_filter(manager: &Any) -> bool {
-    let manager = Bytes::from(manager.value.clone());
-    let filters = wire::fields(&manager).filter(|field| field.tag == HTTP_FILTERS_FIELD);
-    let mut filters = filters.filter_map(|field| HttpFilter::decode(field.content).ok());
+    let mut filters = view::values(&manager.value, tag::manager::HTTP_FILTERS)
+        .filter_map(|filter| HttpFilter::decode(filter).ok());
     filters.any(|filter| filter.name == permission::FILTER)
 }
 
 fn configures_rbac(routes: &XdsResource) -> bool {
-    let head = decode_config_head(&routes.body);
+    let head = view::decode_config_head(&routes.body);
     head.is_some_and(|head| {
         head.typed_per_filter_config
             .contains_key(permission::FILTER)
@@ -143,20 +135,17 @@ fn insert_unique(resources: &mut Vec<Arc<XdsResource>>, resource: XdsResource) -
 /// Replaces the inline routes of an HTTP connection manager with an RDS reference and returns both.
 /// Returns `None` if it has no inline routes.
 fn extract_routes(name: &str, config: Any) -> Option<(Any, XdsResource)> {
-    let mut value = Vec::with_capacity(config.value.len());
     let mut route_config = None;
-    for field in wire::fields(&Bytes::from(config.value)) {
-        if field.tag != ROUTE_CONFIG_FIELD {
-            value.extend_from_slice(field.raw);
-            continue;
-        }
-        route_config = Some(route_resource(name, &field.content)?);
+    let value = view::splice(&config.value, tag::manager::ROUTE_CONFIG, |routes| {
+        route_config = route_resource(name, routes);
         let rds = Rds {
             config_source: Some(wire::ads()),
             route_config_name: name.to_owned(),
         };
-        wire::append(&mut value, RDS_FIELD, &rds.encode_to_vec());
-    }
+        let mut field = Vec::new();
+        wire::append(&mut field, tag::manager::RDS, &rds.encode_to_vec());
+        Some(field)
+    })?;
     let config = Any {
         type_url: config.type_url,
         value,
@@ -165,13 +154,11 @@ fn extract_routes(name: &str, config: Any) -> Option<(Any, XdsResource)> {
 }
 
 /// Builds an RDS resource from an encoded route configuration, renamed to `name`.
-fn route_resource(name: &str, routes: &Bytes) -> Option<XdsResource> {
+fn route_resource(name: &str, routes: &[u8]) -> Option<XdsResource> {
     let mut body = Vec::with_capacity(routes.len() + name.len());
-    wire::append(&mut body, NAME_FIELD, name.as_bytes());
-    for field in wire::fields(routes).filter(|field| field.tag != NAME_FIELD) {
-        body.extend_from_slice(field.raw);
-    }
-    let clusters = referenced_clusters(&RouteConfiguration::decode(routes.clone()).ok()?);
+    wire::append(&mut body, tag::table::NAME, name.as_bytes());
+    body.extend(view::without(routes, &[tag::table::NAME]));
+    let clusters = referenced_clusters(&RouteConfiguration::decode(routes).ok()?);
     Some(XdsResource::from_body(name, Bytes::from(body)).with_clusters(clusters))
 }
 

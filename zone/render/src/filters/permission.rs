@@ -16,12 +16,10 @@ use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
 use crate::filters::{Activation, Configs, FilterKind, enabled_filter};
-use crate::wire;
+use crate::wire::{self, tag};
 
 /// Name of the HTTP filter, and the key of its per-host configuration.
 pub const FILTER: &str = "envoy.filters.http.rbac";
-/// Field number of `RBACPerRoute.rbac`.
-const RBAC_FIELD: u32 = 2;
 
 pub(super) const KIND: FilterKind = FilterKind {
     name: FILTER,
@@ -72,7 +70,7 @@ fn config(allowed: &ir::AllowedClients) -> Any {
 /// Wraps the configuration of the filter for use in a route configuration.
 pub fn per_route(rbac: &Rbac) -> Any {
     let mut value = Vec::new();
-    wire::append(&mut value, RBAC_FIELD, &rbac.encode_to_vec());
+    wire::append(&mut value, tag::rbac_per_route::RBAC, &rbac.encode_to_vec());
     Any {
         type_url: "type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBACPerRoute"
             .to_owned(),

@@ -17,6 +17,7 @@ use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
 use torii_proto::envoy::r#type::v3::{FractionalPercent, HttpStatus, TokenBucket};
 
 use crate::filters::{Activation, Configs, FilterKind, enabled_filter};
+use crate::wire::tag;
 use crate::{header, wire};
 
 /// Name of the HTTP filter, and the key of its per-route configuration.
@@ -113,10 +114,17 @@ pub fn connection_filter(limit: &ir::ConnectionRate) -> Filter {
         tokens_per_fill: wire::uint32(limit.connections),
         fill_interval: Some(wire::duration(limit.interval)),
     };
-    // The fields `stat_prefix` and `token_bucket`.
     let mut value = Vec::new();
-    wire::append(&mut value, 1, b"tcp_rate_limit");
-    wire::append(&mut value, 2, &bucket.encode_to_vec());
+    wire::append(
+        &mut value,
+        tag::local_rate_limit::STAT_PREFIX,
+        b"tcp_rate_limit",
+    );
+    wire::append(
+        &mut value,
+        tag::local_rate_limit::TOKEN_BUCKET,
+        &bucket.encode_to_vec(),
+    );
     let type_url = format!("type.googleapis.com/{MESSAGE}");
     Filter {
         // Kuma's name for the filter, which patches may match.

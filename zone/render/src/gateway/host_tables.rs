@@ -1,8 +1,6 @@
-//! Encodes a route table as one route configuration per exact host and one for the wildcards, in time
-//! proportional to the hosts that changed (decision 011).
-//!
-//! The result is what `scoped_routes` would split the whole table into, without ever encoding the
-//! whole table, and without the headers that only a patch could need.
+//! Encodes the hosts of a route table that changed, and hands them to `scoped_routes`, which builds their
+//! tables (decision 011). The whole table is never encoded, nor are the headers that only a patch could
+//! need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +48,7 @@ impl HostTables {
                 exact_hosts: None,
             })
         };
-        let mut set_filters = |domain: &str, encoded: &[u8]| match SlotFilters::named_in(encoded) {
+        let mut set_filters = |domain: &str, filters| match filters {
             SlotFilters::NONE => self.slot_filters.remove(domain),
             filters => self.slot_filters.insert(domain.into(), filters),
         };
@@ -66,8 +64,8 @@ impl HostTables {
                         .remove(domain)
                         .unwrap_or_else(EncodedTable::unpatched);
                     if let Some(encoded) = kept.update(name, &part(vec![host.clone()])) {
-                        set_filters(domain, &encoded.body);
-                        scoped_routes::insert_host(&encoded, domain, snapshot);
+                        set_filters(domain, encoded.filters);
+                        scoped_routes::insert_part(&encoded, domain, snapshot);
                     }
                     if host.routes.len() >= MIN_KEPT_ROUTES {
                         self.encoded_hosts.insert(domain.clone(), kept);
@@ -75,7 +73,7 @@ impl HostTables {
                 }
                 DiffItem::Remove(domain, _) => {
                     self.encoded_hosts.remove(domain);
-                    set_filters(domain, &[]);
+                    set_filters(domain, SlotFilters::NONE);
                     scoped_routes::remove_part(name, domain, snapshot);
                 }
             }
@@ -91,17 +89,15 @@ impl HostTables {
             .encoded_wildcards
             .get_or_insert_with(EncodedTable::unpatched);
         if let Some(encoded) = encoded.update(name, &wildcards) {
-            set_filters(ir::name::ANY_HOST, &encoded.body);
-            scoped_routes::insert_common(&encoded, snapshot);
+            set_filters(ir::name::ANY_HOST, encoded.filters);
+            scoped_routes::insert_part(&encoded, ir::name::ANY_HOST, snapshot);
         }
         self.wildcards = Some(wildcards);
     }
 
     /// Returns the filters of the slot that any part configures.
     pub(super) fn slot_filters(&self) -> SlotFilters {
-        self.slot_filters
-            .values()
-            .fold(SlotFilters::NONE, |all, own| all | *own)
+        self.slot_filters.values().copied().collect()
     }
 
     /// Removes all parts of the table `name` from `snapshot`.

@@ -23,16 +23,8 @@ use crate::gateway::action::HostContext;
 use crate::gateway::{action, own_routes, redirect, tags};
 use crate::policy::retry;
 use crate::route_match;
+use crate::wire::tag;
 use crate::{filter_config, header, slot, unsent, wire};
-
-/// Field number of `RouteConfiguration.virtual_hosts`.
-pub(crate) const VIRTUAL_HOSTS: u32 = 2;
-/// Field number of `RouteConfiguration.typed_per_filter_config`.
-pub(crate) const FILTER_CONFIG_FIELD: u32 = 16;
-/// Field number of `VirtualHost.routes`.
-pub(crate) const ROUTES: u32 = 3;
-/// Field number of `Route.typed_per_filter_config`.
-pub(crate) const TYPED_PER_FILTER_CONFIG: u32 = 13;
 
 /// Maximum size of a request body that is buffered for retries, in bytes. With only the connection
 /// buffer (32 KiB), a larger upload would fail if the first endpoint is unreachable.
@@ -56,25 +48,6 @@ pub(super) fn encode_config_head(name: &str, tags: Option<&str>) -> Vec<u8> {
         ..RouteConfiguration::default()
     }
     .encode_to_vec()
-}
-
-/// Decodes a route configuration without its virtual hosts.
-pub(crate) fn decode_config_head(config: &bytes::Bytes) -> Option<RouteConfiguration> {
-    decode_config_without(config, &[VIRTUAL_HOSTS])
-}
-
-/// Like [`decode_config_head`], but also without the filter configurations, which are most of the head
-/// in the table of one host.
-pub(crate) fn decode_config_options(config: &bytes::Bytes) -> Option<RouteConfiguration> {
-    decode_config_without(config, &[VIRTUAL_HOSTS, FILTER_CONFIG_FIELD])
-}
-
-fn decode_config_without(config: &bytes::Bytes, skipped: &[u32]) -> Option<RouteConfiguration> {
-    let mut head = RouteConfiguration::default();
-    for field in wire::fields(config).filter(|field| !skipped.contains(&field.tag)) {
-        head.merge(field.raw).ok()?;
-    }
-    Some(head)
 }
 
 /// Encodes a virtual host without its routes, but with its fallback route (gateway-xds §3.2).
@@ -119,7 +92,7 @@ pub(super) fn encode_host_head(
 pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>) {
     if filters::needs_catch_all_route(host) && host.fallback.is_none() {
         let route = catch_all_route("no-match", 404, None);
-        wire::append(virtual_host, ROUTES, &route.encode_to_vec());
+        wire::append(virtual_host, tag::host::ROUTES, &route.encode_to_vec());
     }
 }
 
@@ -284,7 +257,7 @@ fn write_matches(
         set_match(route_match, rewrite.as_ref(), message);
         let mut encoded = message.encode_to_vec();
         encoded.extend_from_slice(filter_configs);
-        wire::append(virtual_host, ROUTES, &encoded);
+        wire::append(virtual_host, tag::host::ROUTES, &encoded);
     }
 }
 
@@ -292,7 +265,7 @@ fn write_matches(
 fn encode_filter_configs(route: &ir::Route, context: HostContext<'_>) -> Vec<u8> {
     let configs = filters::for_route(route, context.policies);
     wire::encode_map(
-        TYPED_PER_FILTER_CONFIG,
+        tag::route::TYPED_PER_FILTER_CONFIG,
         configs
             .iter()
             .map(|(name, any)| (name.as_str(), any.encode_to_vec())),

@@ -16,7 +16,9 @@ use crate::gateway::action::HostContext;
 use crate::gateway::route;
 use crate::policy::retry;
 use crate::resource::XdsResource;
-use crate::wire;
+use crate::slot::SlotFilters;
+use crate::wire::view::Node;
+use crate::wire::{self, tag};
 
 /// The most recently encoded version of one route table.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +41,7 @@ struct EncodedHost {
     range: Range<usize>,
     /// Where each route starts within the message, followed by the length of the message.
     offsets: Vec<usize>,
+    filters: SlotFilters,
 }
 
 impl EncodedTable {
@@ -73,13 +76,18 @@ impl EncodedTable {
         body.reserve(self.body.len());
         let mut hosts = Vec::with_capacity(table.hosts.len());
         for host in table.all_hosts() {
-            let (message, offsets) = match previous.remove(&host.domain) {
+            let (message, offsets, filters) = match previous.remove(&host.domain) {
                 Some(old) if Arc::ptr_eq(&old.host, host) => {
-                    (self.body.slice(old.range), old.offsets)
+                    (self.body.slice(old.range), old.offsets, old.filters)
                 }
-                old => self.encode_host(name, host, old.as_ref(), &table.tags_header),
+                old => {
+                    let (message, offsets) =
+                        self.encode_host(name, host, old.as_ref(), &table.tags_header);
+                    let filters = slot_filters(host, &message, &offsets);
+                    (message, offsets, filters)
+                }
             };
-            wire::append(&mut body, route::VIRTUAL_HOSTS, &message);
+            wire::append(&mut body, tag::table::VIRTUAL_HOSTS, &message);
             let range = body.len() - message.len()..body.len();
             hosts.push((
                 host.domain.clone(),
@@ -87,6 +95,7 @@ impl EncodedTable {
                     host: host.clone(),
                     range,
                     offsets,
+                    filters,
                 },
             ));
         }
@@ -98,7 +107,8 @@ impl EncodedTable {
         self.body = Bytes::from(body);
         self.hosts = hosts.into_iter().collect();
         self.table = Some(table.clone());
-        let resource = XdsResource::from_body(name, self.body.clone());
+        let resource = XdsResource::from_body(name, self.body.clone())
+            .with_filters(self.hosts.values().map(|host| host.filters).collect());
         let endpoints = table.all_hosts().filter_map(|host| host.health.as_deref());
         let rules = endpoints.flat_map(ir::HealthEndpoint::rules);
         let probes = rules.filter_map(|rule| rule.probe.as_ref());
@@ -187,6 +197,21 @@ impl EncodedTable {
             }
         }
     }
+}
+
+/// Returns the filters that an encoded host configures. Most routes share their policies with the host
+/// or the previous route, and are not read.
+fn slot_filters(host: &ir::VirtualHost, message: &[u8], offsets: &[usize]) -> SlotFilters {
+    let mut filters = SlotFilters::configured_by(Node::Host, &message[..offsets[0]]);
+    let mut last = &host.policies;
+    for (route, range) in host.routes.iter().zip(offsets.windows(2)) {
+        let encoded = &message[range[0]..range[1]];
+        if !Arc::ptr_eq(&route.rule.policies, last) && !encoded.is_empty() {
+            filters = filters | SlotFilters::configured_by(Node::Host, encoded);
+            last = &route.rule.policies;
+        }
+    }
+    filters
 }
 
 /// Returns whether a receiver of a route's requests may need the tags header.

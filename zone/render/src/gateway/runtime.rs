@@ -14,11 +14,9 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
 use crate::resource::XdsResource;
-use crate::wire;
+use crate::wire::{self, tag};
 
 const NAME: &str = "gateway.listeners";
-/// Field number of `Runtime.layer`.
-const LAYER: u32 = 2;
 
 /// Builds the runtime layer from the connection limits of the listeners, and the drain.
 pub(super) fn render(gateway: &Gateway) -> XdsResource {
@@ -50,6 +48,6 @@ pub(super) fn render(gateway: &Gateway) -> XdsResource {
         ..Runtime::default()
     }
     .encode_to_vec();
-    wire::append(&mut body, LAYER, &wire::encode_struct(&layer));
+    wire::append(&mut body, tag::runtime::LAYER, &wire::encode_struct(&layer));
     XdsResource::from_body(NAME, Bytes::from(body))
 }

@@ -16,11 +16,9 @@ use super::{HTTP_FILTER, TCP_FILTER, network_filter};
 use crate::filters::rate_limit;
 use crate::gateway::{action, filter_chain, route, route_table};
 use crate::policy::{access_log, retry};
+use crate::wire::tag;
 use crate::{DataplaneFeatures, PortReuse, TypeUrl, XdsResource, XdsResourceVersion};
 use crate::{cluster, endpoint, header, route_match, stats, unsent, wire};
-
-/// Field number of `RouteConfiguration.request_headers_to_add`.
-const REQUEST_HEADERS_FIELD: u32 = 6;
 
 /// Renders the clusters with their endpoints, followed by the listener.
 pub fn render(
@@ -182,7 +180,7 @@ fn tags_header(tags: &str) -> HeaderValueOption {
 /// [tags header](ir::HttpOutbound::tags_header).
 pub fn with_tags_header(routes: &XdsResource, tags: &str) -> XdsResource {
     let header = |_: &_| Some(tags_header(tags).encode_to_vec());
-    let body = wire::rewrite_fields(&routes.body, &[REQUEST_HEADERS_FIELD], header);
+    let body = wire::rewrite_fields(&routes.body, &[tag::table::REQUEST_HEADERS_TO_ADD], header);
     let mut tagged = routes.clone();
     if let Some(mut body) = body {
         body.shrink_to_fit();

@@ -30,7 +30,7 @@ use torii_proto::envoy::opentelemetry::proto::common::v1::{
 use crate::ecds::{rewrite_filters, with_body};
 use crate::policy::collector;
 use crate::resource::XdsResource;
-use crate::wire;
+use crate::wire::{self, tag};
 
 /// The `log_name` attribute of OpenTelemetry log records, as in Kuma.
 const LOG_NAME: &str = "MeshAccessLog";
@@ -112,15 +112,13 @@ pub fn with_logs(
     http: &[ir::AccessLog],
     tcp: &[ir::AccessLog],
 ) -> Option<XdsResource> {
-    /// Field numbers of `HttpConnectionManager.access_log` and `TcpProxy.access_log`.
-    const FIELDS: (u32, u32) = (13, 5);
     if http.is_empty() && tcp.is_empty() {
         return None;
     }
     let body = rewrite_filters(resource, |_, mut config| {
         let (field, logs) = match &config.type_url {
-            url if *url == HttpConnectionManager::type_url() => (FIELDS.0, http),
-            url if *url == TcpProxy::type_url() => (FIELDS.1, tcp),
+            url if *url == HttpConnectionManager::type_url() => (tag::manager::ACCESS_LOG, http),
+            url if *url == TcpProxy::type_url() => (tag::tcp_proxy::ACCESS_LOG, tcp),
             _ => return None,
         };
         for log in logs {

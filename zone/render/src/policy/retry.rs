@@ -22,6 +22,7 @@ use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
 use crate::route_match;
+use crate::wire::tag;
 use crate::{header, unsent, wire};
 
 /// Envoy's router adds the conditions in this request header to those of the route, and then
@@ -36,12 +37,6 @@ const VIRTUAL_CLUSTER_NAME: &str = "%VIRTUAL_CLUSTER_NAME%";
 const CONNECT_FAILURE: &str = "connect-failure";
 /// The condition that enables `retriable_headers`.
 const RETRIABLE_HEADERS: &str = "retriable-headers";
-/// Field number of `PreviousPrioritiesConfig.update_frequency`.
-const UPDATE_FREQUENCY_FIELD: u32 = 1;
-/// Field number of `OmitHostMetadataConfig.metadata_match`.
-const METADATA_MATCH_FIELD: u32 = 1;
-/// Field number of `Metadata.filter_metadata`.
-const FILTER_METADATA_FIELD: u32 = 1;
 
 /// Maximum number of attempts to select an endpoint that has not been tried yet.
 const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
@@ -206,9 +201,13 @@ fn host_predicates(selection: Option<&ir::HostSelection>) -> Vec<RetryHostPredic
             .iter()
             .map(|(key, value)| (key.as_str(), Kind::StringValue(value.clone())));
         let tags = wire::encode_struct(&fields.collect());
-        let metadata = wire::encode_map(FILTER_METADATA_FIELD, [("envoy.lb", tags)]);
+        let metadata = wire::encode_map(tag::metadata::FILTER_METADATA, [("envoy.lb", tags)]);
         let mut config = Vec::new();
-        wire::append(&mut config, METADATA_MATCH_FIELD, &metadata);
+        wire::append(
+            &mut config,
+            tag::omit_host_metadata_config::METADATA_MATCH,
+            &metadata,
+        );
         predicate("omit_host_metadata", "OmitHostMetadataConfig", config)
     });
     previous.into_iter().chain(tagged).collect()
@@ -230,7 +229,11 @@ fn attempts_per_priority(retry: &ir::Retry) -> Option<u32> {
 /// Returns the plugin that moves retries to the next priority.
 fn previous_priorities(attempts_per_priority: u32) -> RetryPriority {
     let mut value = Vec::new();
-    encoding::uint32::encode(UPDATE_FREQUENCY_FIELD, &attempts_per_priority, &mut value);
+    encoding::uint32::encode(
+        tag::previous_priorities_config::UPDATE_FREQUENCY,
+        &attempts_per_priority,
+        &mut value,
+    );
     RetryPriority {
         name: "envoy.retry_priorities.previous_priorities".to_owned(),
         config_type: Some(retry_priority::ConfigType::TypedConfig(Any {

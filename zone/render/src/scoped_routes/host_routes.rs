@@ -12,6 +12,8 @@ use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use crate::filters::{self, is_configured_by_routes};
 use crate::route_summary::RouteSummary;
 use crate::route_tree::leaves::TreeRoute;
+use crate::slot::SlotFilters;
+use crate::wire::view::Node;
 
 /// If this many consecutive routes are changed or removed, all later ones are decoded again.
 const MAX_SKIPPED_ROUTES: usize = 32;
@@ -35,6 +37,7 @@ pub(super) struct HostRoute {
     pub(super) clusters: Box<[Arc<str>]>,
     /// The filters that run only if a route configures them, as this one does.
     pub(super) filters: Box<[String]>,
+    pub(super) slot_filters: SlotFilters,
     /// Whether the route works the same if only a second lookup finds it.
     ///
     /// Envoy decides which filters and upgrades are enabled from the first lookup. A route may therefore
@@ -75,6 +78,7 @@ impl HostRoute {
         let mut configs = route.filter_configs.iter();
         Self {
             id,
+            slot_filters: SlotFilters::configured_by(Node::Route, &encoded),
             encoded,
             place: route.tree_route().filter(|_| !is_connect),
             clusters: route.clusters().map(Arc::from).collect(),

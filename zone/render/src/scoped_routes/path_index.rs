@@ -13,15 +13,12 @@ use torii_proto::envoy::google::protobuf::Any;
 
 use super::listener::{SUPPORTED_UPGRADE, UNSUPPORTED_UPGRADE, lua_string};
 use super::{PATH_FILTER, SCOPE_KEY_HEADER};
-use crate::gateway::route::{ROUTES, catch_all_route};
+use crate::gateway::route::catch_all_route;
+use crate::wire::tag;
+use crate::wire::view;
 use crate::{filter_config, route_match, wire};
 
-/// Field numbers of `VirtualHost.name`, `domains` and `metadata`.
-const IDENTITY_FIELDS: [u32; 3] = [1, 2, 24];
-/// Field number of `VirtualHost.typed_per_filter_config`.
-const FILTER_CONFIG_FIELD: u32 = 15;
-/// Field number of `LuaPerRoute.source_code`.
-const SOURCE_CODE_FIELD: u32 = 3;
+const IDENTITY_FIELDS: [u32; 3] = [tag::host::NAME, tag::host::DOMAINS, tag::host::METADATA];
 
 /// Encodes the index of the encoded virtual host `host`. `keys` has a scope key for each path prefix,
 /// including the empty one. `filters` are those that the host's routes enable, which the index must do
@@ -31,10 +28,7 @@ pub(super) fn encode(
     keys: &BTreeMap<&str, String>,
     filters: &BTreeSet<&str>,
 ) -> Vec<u8> {
-    let mut index = Vec::new();
-    for field in wire::fields(host).filter(|field| IDENTITY_FIELDS.contains(&field.tag)) {
-        index.extend_from_slice(field.raw);
-    }
+    let mut index = view::retain(host, |field, _| IDENTITY_FIELDS.contains(&field));
     // If the first lookup found a route for an unsupported upgrade, Envoy would answer 403 even where the
     // host has none. An upgrade therefore matches only after the fallback filter has marked it.
     let marked = ValueMatch::Regex(format!(".*({SUPPORTED_UPGRADE}|{UNSUPPORTED_UPGRADE})"));
@@ -46,12 +40,15 @@ pub(super) fn encode(
             headers: vec![route_match::header_matcher(header, &value)],
             ..RouteMatch::default()
         });
-        wire::append(&mut index, ROUTES, &route.encode_to_vec());
+        wire::append(&mut index, tag::host::ROUTES, &route.encode_to_vec());
     }
     let enabled = filters.iter().map(|name| (*name, filter_config::enabled()));
     let configs = enabled.chain([(PATH_FILTER, script(keys))]);
     let configs = configs.map(|(name, config)| (name, config.encode_to_vec()));
-    index.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
+    index.extend(wire::encode_map(
+        tag::host::TYPED_PER_FILTER_CONFIG,
+        configs,
+    ));
     index
 }
 
@@ -82,7 +79,11 @@ fn script(keys: &BTreeMap<&str, String>) -> Any {
     );
     let source = wire::inline(&source).unwrap_or_default();
     let mut value = Vec::new();
-    wire::append(&mut value, SOURCE_CODE_FIELD, &source.encode_to_vec());
+    wire::append(
+        &mut value,
+        tag::lua_per_route::SOURCE_CODE,
+        &source.encode_to_vec(),
+    );
     Any {
         type_url: "type.googleapis.com/envoy.extensions.filters.http.lua.v3.LuaPerRoute".to_owned(),
         value,

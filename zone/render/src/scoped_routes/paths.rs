@@ -19,13 +19,13 @@ use torii_proto::envoy::config::route::v3::RouteConfiguration;
 
 use super::host_routes::{HostRoute, HostRoutes};
 use super::path_index;
-use super::table::{self, HostFields};
+use super::table;
 use crate::filters;
-use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 use crate::route_tree::leaves::{self, Leaves};
 use crate::slot::SlotFilters;
-use crate::wire;
+use crate::wire::view::{self, HostView, Node, TableView};
+use crate::wire::{self, tag};
 
 /// Each table repeats the settings of its host, which can be long lists of keys or addresses. It needs
 /// [`PathSplit::table_routes`] more routes for each such number of bytes.
@@ -110,12 +110,12 @@ fn split_table(
     limits: PathSplit,
     output: &mut XdsSnapshot,
 ) -> Option<(XdsResource, LargeHosts)> {
-    let config = route::decode_config_options(&original.body)?;
+    let config = view::decode_config_options(&original.body)?;
     if !table::is_part(&config) || config.ignore_path_parameters_in_path_matching {
         return None;
     }
     let (mut hosts, mut names) = (LargeHosts::new(), Vec::new());
-    let body = wire::rewrite_fields(&original.body, &[VIRTUAL_HOSTS], |encoded| {
+    let body = wire::rewrite_fields(&original.body, &[tag::table::VIRTUAL_HOSTS], |encoded| {
         let mut host = LargeHost::read(encoded, &mut known, limits)?;
         // Envoy rejects a duplicate domain. Its tables would replace those of the first host.
         if hosts.contains_key(&host.domain) {
@@ -127,6 +127,7 @@ fn split_table(
     })?;
     let index = XdsResource {
         version: XdsResourceVersion::from_body(&body),
+        filters: SlotFilters::configured_by(Node::Table, &body),
         body: Bytes::from(body),
         ..original.clone()
     };
@@ -167,7 +168,7 @@ struct CommonInputs {
 impl LargeHost {
     /// Takes the previous version of the host from `known`.
     fn read(encoded: &Bytes, known: &mut LargeHosts, limits: PathSplit) -> Option<Self> {
-        let fields = HostFields::new(encoded);
+        let fields = HostView::new(encoded);
         if fields.routes.len() < limits.host_routes {
             return None;
         }
@@ -208,14 +209,13 @@ impl LargeHost {
 
         let filters = all.iter().flat_map(|route| &route.filters[..]);
         let filters = BTreeSet::from_iter(filters.chain(&self.filters).map(String::as_str));
-        let head = Bytes::from(table::split(&original.body).0);
+        let head = TableView::new(&original.body).head;
         // Only the first lookup of a request enables and disables filters.
-        let (switches, head): (Vec<_>, Vec<_>) =
-            wire::fields(&head).partition(|field| field.tag == FILTER_CONFIG_FIELD);
-        let head = Vec::from_iter(head.iter().map(|field| field.raw)).concat();
-        let switches = switches.iter().map(|field| field.raw);
-        let switches = switches.chain(filters.iter().map(|name| name.as_bytes()));
-        let switches = Vec::from_iter(switches).concat();
+        let mut switches = view::retain(&head, |field, _| {
+            field == tag::table::TYPED_PER_FILTER_CONFIG
+        });
+        switches.extend(filters.iter().flat_map(|name| name.bytes()));
+        let head = view::without(&head, &[tag::table::TYPED_PER_FILTER_CONFIG]);
         let of_routes = self.routes.clusters();
         let of_policies = original.clusters.iter();
         let of_policies = of_policies.filter(|name| !of_routes.contains(name));
@@ -278,18 +278,21 @@ impl CommonInputs {
     ) -> XdsResource {
         let mut host = self.settings.to_vec();
         for route in routes.clone() {
-            wire::append(&mut host, ROUTES, &route.encoded);
+            wire::append(&mut host, tag::host::ROUTES, &route.encoded);
         }
         let named = RouteConfiguration {
             name: name.to_owned(),
             ..RouteConfiguration::default()
         };
         let mut body = [&named.encode_to_vec(), &*self.head].concat();
-        wire::append(&mut body, VIRTUAL_HOSTS, &host);
-        let has_policies = !SlotFilters::named_in(&body).is_empty();
+        wire::append(&mut body, tag::table::VIRTUAL_HOSTS, &host);
+        let filters = SlotFilters::configured_by(Node::Host, &self.settings)
+            | routes.clone().map(|route| route.slot_filters).collect();
+        let has_policies = !filters.is_empty();
         let clusters = routes.flat_map(|route| &route.clusters[..]);
         let clusters = clusters.chain(self.policy_clusters.iter().filter(|_| has_policies));
         XdsResource::from_body(name, Bytes::from(body.into_boxed_slice()))
+            .with_filters(filters)
             .with_clusters(clusters.cloned())
             .with_extensions(self.extensions.iter().cloned())
     }

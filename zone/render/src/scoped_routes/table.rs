@@ -1,5 +1,6 @@
 //! Splits an encoded route configuration by virtual host without re-encoding the hosts.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -19,13 +20,14 @@ use torii_proto::envoy::google::protobuf::{Struct, Value};
 
 use crate::filters::{self, is_configured_by_routes};
 use crate::gateway::MIN_KEPT_ROUTES;
-use crate::gateway::route::{self, FILTER_CONFIG_FIELD, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::scoped_routes::host_routes::HostRoutes;
 use crate::scoped_routes::{
     ANY_HOST, FALLBACK_FILTER, PATH_FILTER, PathSplit, SCOPE_KEY_HEADER, scope_key,
 };
 use crate::slot::{self, SlotFilters};
+use crate::wire::tag;
+use crate::wire::view::{self, HostView, Node, TableView};
 use crate::{filter_config, wire};
 
 /// Number of virtual hosts with exact domains from which a listener uses the split form.
@@ -33,9 +35,6 @@ const SPLIT_HOSTS: usize = 50;
 /// Number of such hosts below which it returns to the whole form. Each switch drains the listener,
 /// so adding and removing a few hosts must not repeat it.
 const MERGE_HOSTS: usize = 25;
-
-/// Field number of `RouteConfiguration.name`.
-const NAME_FIELD: u32 = 1;
 
 /// The result of splitting a route configuration.
 #[derive(Clone, Debug, Default)]
@@ -57,6 +56,7 @@ struct Host {
     /// In lowercase.
     domains: Vec<String>,
     clusters: BTreeSet<Arc<str>>,
+    filters: SlotFilters,
     route_count: usize,
     /// `None` if the host has few routes.
     routes: Option<Arc<HostRoutes>>,
@@ -76,6 +76,14 @@ struct Table {
     resource: Arc<XdsResource>,
 }
 
+/// The encoded virtual hosts of a [`Table`], and what they need.
+#[derive(Default)]
+struct Content<'a> {
+    hosts: Vec<&'a [u8]>,
+    clusters: Vec<Arc<str>>,
+    filters: SlotFilters,
+}
+
 impl SplitRouteTable {
     /// Returns whether the listener should use the split form.
     pub(super) fn is_preferred(&self) -> bool {
@@ -89,10 +97,10 @@ impl SplitRouteTable {
         limits: PathSplit,
         output: &mut XdsSnapshot,
     ) {
-        let (head, hosts) = split(&original.body);
+        let TableView { head, hosts } = TableView::new(&original.body);
         let same_head = self.head == head;
         let mut previous = std::mem::take(&mut self.hosts);
-        let (mut common_hosts, mut common_clusters) = (Vec::new(), Vec::new());
+        let mut common = Content::default();
         let reuse = |encoded| same_head.then(|| previous.remove(encoded)).flatten();
         let reused = Vec::from_iter(hosts.iter().map(reuse));
         let mut known: KnownRoutes = previous
@@ -102,18 +110,14 @@ impl SplitRouteTable {
         for (encoded, reused) in hosts.iter().zip(reused) {
             let host = reused.unwrap_or_else(|| Host::new(original, &head, encoded, &mut known));
             if host.table.is_none() {
-                wire::append(&mut common_hosts, VIRTUAL_HOSTS, encoded);
-                common_clusters.extend(host.clusters.iter().cloned());
+                common.hosts.push(encoded);
+                common.clusters.extend(host.clusters.iter().cloned());
+                common.filters = common.filters | host.filters;
             }
             // The old key would keep the whole previous body in memory.
             self.hosts.insert(encoded.clone(), host);
         }
-        self.common = Some(Table::common(
-            original,
-            &head,
-            &common_hosts,
-            common_clusters,
-        ));
+        self.common = Some(Table::new(original, &head, &[ANY_HOST.to_owned()], common));
         for table in previous.values().filter_map(|host| host.table.as_ref()) {
             table.remove_from(output);
         }
@@ -136,7 +140,7 @@ impl SplitRouteTable {
         self.is_equivalent = self.hosts.len() == hosts.len()
             && domains.all(|domain| seen.insert(domain))
             && self.hosts.values().all(|host| host.can_split)
-            && route::decode_config_head(&original.body).is_some_and(|head| can_split_head(&head));
+            && view::decode_config_head(&original.body).is_some_and(|head| can_split_head(&head));
         self.head = head;
     }
 
@@ -154,7 +158,7 @@ impl SplitRouteTable {
 impl Host {
     fn new(original: &XdsResource, head: &[u8], encoded: &[u8], known: &mut KnownRoutes) -> Self {
         // A copy, because the kept routes of each host would hold another version of the whole body.
-        let fields = HostFields::new(&Bytes::copy_from_slice(encoded));
+        let fields = HostView::new(&Bytes::copy_from_slice(encoded));
         let host = fields.decode_settings();
         let domains = Vec::from_iter(host.domains.iter().map(|name| name.to_ascii_lowercase()));
         let mut routes = Arc::unwrap_or_clone(known.remove(&domains).unwrap_or_default());
@@ -162,7 +166,9 @@ impl Host {
         let mirrors = host.request_mirror_policies.iter();
         let mut clusters = BTreeSet::from_iter(routes.clusters().into_iter().cloned());
         clusters.extend(mirrors.map(|mirror| Arc::from(&*mirror.cluster)));
-        if SlotFilters::named_in(encoded).restricts() {
+        let filters = SlotFilters::configured_by(Node::Host, &fields.settings)
+            | routes.list.iter().map(|route| route.slot_filters).collect();
+        if filters.restricts() {
             // Finding these in the filters' configuration would be slow, and a superset only waits longer.
             let of_policies = original
                 .clusters
@@ -170,8 +176,14 @@ impl Host {
                 .filter(|cluster| cluster.starts_with(name::POLICY_PREFIX));
             clusters.extend(of_policies.cloned());
         }
+        let content = Content {
+            hosts: vec![encoded],
+            clusters: clusters.iter().cloned().collect(),
+            filters,
+        };
         Self {
-            table: Table::of_host(original, head, encoded, &domains, clusters.iter().cloned()),
+            table: are_exact(&domains).then(|| Table::new(original, head, &domains, content)),
+            filters,
             can_split: can_split_host(&host, &routes),
             route_count: routes.list.len(),
             routes: (routes.list.len() >= MIN_KEPT_ROUTES).then(|| Arc::new(routes)),
@@ -182,54 +194,24 @@ impl Host {
 }
 
 impl Table {
-    /// Builds the part of `original` for one encoded virtual host, unless a domain is not exact.
-    fn of_host(
-        original: &XdsResource,
-        head: &[u8],
-        host: &[u8],
-        domains: &[String],
-        clusters: impl IntoIterator<Item = Arc<str>>,
-    ) -> Option<Self> {
-        if domains.is_empty() || domains.iter().any(|name| name.contains(['*', ':', '['])) {
-            return None;
+    /// Builds the part of `original` for the exact `domains` of one host, or for [`ANY_HOST`]. All tables
+    /// per host are built here.
+    fn new(original: &XdsResource, head: &[u8], domains: &[String], content: Content<'_>) -> Self {
+        let is_exact = are_exact(domains);
+        let marker = if is_exact { found_marker() } else { Vec::new() };
+        let mut fields = vec![Cow::from(head)];
+        for host in content.hosts {
+            let mut header = Vec::new();
+            wire::append_header(
+                &mut header,
+                tag::table::VIRTUAL_HOSTS,
+                host.len() + marker.len(),
+            );
+            fields.extend([Cow::from(header), Cow::from(host), Cow::from(&marker)]);
         }
-        let (mut header, marker) = (Vec::new(), found_marker());
-        wire::append_header(&mut header, VIRTUAL_HOSTS, host.len() + marker.len());
-        // The listener enables all filters for the requests that need a second lookup. Other requests pay
-        // only for those that their route or virtual host configures.
-        let used = SlotFilters::named_in(host);
-        let slots = slot::names(&original.name);
-        let disabled: Vec<_> = [FALLBACK_FILTER, PATH_FILTER]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(filters::disabled_by_default())
-            .chain(slots.filter(|name| (SlotFilters::of_slot(name) & used).is_empty()))
-            .collect();
-        let config = filter_config::disabled().encode_to_vec();
-        let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
-        let configs = wire::encode_map(FILTER_CONFIG_FIELD, configs);
-        let fields = [head, &header, host, &marker, &configs];
-        Some(Self::new(original, domains, &fields, clusters))
-    }
-
-    /// Builds the part of `original` for the hosts that have none of their own.
-    fn common(
-        original: &XdsResource,
-        head: &[u8],
-        hosts: &[u8],
-        clusters: impl IntoIterator<Item = Arc<str>>,
-    ) -> Self {
-        let domains = [ANY_HOST.to_owned()];
-        Self::new(original, &domains, &[head, hosts], clusters)
-    }
-
-    /// Builds the part of `original` for `domains`, from its encoded fields other than the name.
-    fn new(
-        original: &XdsResource,
-        domains: &[String],
-        fields: &[&[u8]],
-        clusters: impl IntoIterator<Item = Arc<str>>,
-    ) -> Self {
+        if is_exact {
+            fields.push(disable_unused_filters(&original.name, content.filters).into());
+        }
         let first = domains.first().map_or(ANY_HOST, String::as_str);
         let name = name::host_route_table(&original.name, first);
         let extra_fields = RouteConfiguration {
@@ -237,12 +219,12 @@ impl Table {
             request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
             ..RouteConfiguration::default()
         };
-        let extra_fields = extra_fields.encode_to_vec();
-        let body = [fields, &[&*extra_fields]].concat().concat();
+        fields.push(extra_fields.encode_to_vec().into());
         let scopes = domains.iter().map(|host| scope_key(&original.name, host));
         let scopes = scopes.map(|key| scope(&key, &key, &name)).collect();
-        let resource = XdsResource::from_body(name, Bytes::from(body))
-            .with_clusters(clusters)
+        let resource = XdsResource::from_body(name, Bytes::from(fields.concat()))
+            .with_filters(content.filters)
+            .with_clusters(content.clusters)
             .with_extensions(original.extensions.iter().cloned());
         Self {
             scopes,
@@ -265,27 +247,35 @@ impl Table {
     }
 }
 
-/// Inserts the route configuration and the scope of one exact host. `part` is a route configuration
-/// with only that host, and has the name of the whole.
-pub(crate) fn insert_host(part: &XdsResource, domain: &str, output: &mut XdsSnapshot) {
-    let (head, hosts) = split(&part.body);
-    let domains = [domain.to_ascii_lowercase()];
-    for host in &hosts {
-        let clusters = part.clusters.iter().cloned();
-        if let Some(table) = Table::of_host(part, &head, host, &domains, clusters) {
-            table.insert_into(output);
-        }
-    }
+fn are_exact(domains: &[String]) -> bool {
+    !domains.is_empty() && !domains.iter().any(|name| name.contains(['*', ':', '[']))
 }
 
-/// Like [`insert_host`], for a `part` with all hosts that have a wildcard.
-pub(crate) fn insert_common(part: &XdsResource, output: &mut XdsSnapshot) {
-    let (head, hosts) = split(&part.body);
-    let mut fields = Vec::new();
-    for host in &hosts {
-        wire::append(&mut fields, VIRTUAL_HOSTS, host);
-    }
-    Table::common(part, &head, &fields, part.clusters.iter().cloned()).insert_into(output);
+/// Encodes the filter configurations of an exact host's table. The listener enables all filters for the
+/// requests that need a second lookup. Other requests pay only for those that their route or virtual
+/// host configures.
+fn disable_unused_filters(whole: &str, used: SlotFilters) -> Vec<u8> {
+    let disabled: Vec<_> = [FALLBACK_FILTER, PATH_FILTER]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(filters::disabled_by_default())
+        .chain(slot::names(whole).filter(|name| (SlotFilters::of_slot(name) & used).is_empty()))
+        .collect();
+    let config = filter_config::disabled().encode_to_vec();
+    let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
+    wire::encode_map(tag::table::TYPED_PER_FILTER_CONFIG, configs)
+}
+
+/// Inserts the route configuration and the scope of an exact host, or of all others if `domain` is
+/// [`ANY_HOST`]. `part` has only those hosts, and the name of the whole.
+pub(crate) fn insert_part(part: &XdsResource, domain: &str, output: &mut XdsSnapshot) {
+    let TableView { head, hosts } = TableView::new(&part.body);
+    let content = Content {
+        hosts: hosts.iter().map(|host| &**host).collect(),
+        clusters: part.clusters.clone(),
+        filters: part.filters,
+    };
+    Table::new(part, &head, &[domain.to_ascii_lowercase()], content).insert_into(output);
 }
 
 /// Removes what was inserted for one domain of the route configuration `whole`.
@@ -341,47 +331,8 @@ pub(super) fn is_part(head: &RouteConfiguration) -> bool {
 
 /// Returns whether a virtual host of an encoded route configuration has at least `routes` routes.
 pub(super) fn has_host_with(configuration: &Bytes, routes: usize) -> bool {
-    let mut hosts = wire::fields(configuration).filter(|field| field.tag == VIRTUAL_HOSTS);
-    hosts.any(|host| HostFields::new(&host.content).routes.len() >= routes)
-}
-
-/// The fields of an encoded virtual host.
-pub(super) struct HostFields {
-    pub(super) routes: Vec<Bytes>,
-    /// All other fields.
-    pub(super) settings: Bytes,
-}
-
-impl HostFields {
-    pub(super) fn new(host: &Bytes) -> Self {
-        let (mut routes, mut settings) = (Vec::new(), Vec::new());
-        for field in wire::fields(host) {
-            match field.tag {
-                ROUTES => routes.push(field.content),
-                _ => settings.extend_from_slice(field.raw),
-            }
-        }
-        let settings = Bytes::from(settings);
-        Self { routes, settings }
-    }
-
-    pub(super) fn decode_settings(&self) -> VirtualHost {
-        VirtualHost::decode(&*self.settings).unwrap_or_default()
-    }
-}
-
-/// Splits an encoded route configuration into its virtual hosts and all other fields except the
-/// name.
-pub(super) fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
-    let (mut head, mut hosts) = (Vec::new(), Vec::new());
-    for field in wire::fields(configuration) {
-        match field.tag {
-            NAME_FIELD => {}
-            VIRTUAL_HOSTS => hosts.push(field.content),
-            _ => head.extend_from_slice(field.raw),
-        }
-    }
-    (head, hosts)
+    view::values(configuration, tag::table::VIRTUAL_HOSTS)
+        .any(|host| view::values(host, tag::host::ROUTES).count() >= routes)
 }
 
 /// Returns whether a route configuration lacks the settings that need the whole form. Only a

@@ -1,5 +1,7 @@
 //! The filters that check credentials.
 
+use std::collections::BTreeSet;
+
 use prost::Message as _;
 
 use torii_ir::edge::{
@@ -38,8 +40,11 @@ use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::matcher::v3::PathMatcher;
 use torii_proto::envoy::r#type::matcher::v3::path_matcher::Rule as PathRule;
 
-use super::{SlotFilter, access, composite};
+use super::{FILTER_PREFIX, SlotFilter, access, composite};
+use crate::resource::XdsResource;
 use crate::tls::context::sds_secret_config;
+use crate::wire::tag;
+use crate::wire::view::{self, Node};
 use crate::{route_match, wire};
 
 /// The dynamic metadata in which the claims of a verified token are.
@@ -80,6 +85,23 @@ pub(super) const CREDENTIALS: SlotFilter = composite::filter("authentication", t
         AuthenticationMethod::Basic(passwords) => composite::always(&basic(passwords)),
     })
 });
+
+/// Returns the names of the secrets (SDS) that the logins of a route table need.
+pub fn login_secrets(table: &XdsResource) -> BTreeSet<String> {
+    let mut secrets = BTreeSet::new();
+    view::visit_filter_configs(Node::Table, &table.body, &mut |name, config| {
+        if name.strip_prefix(FILTER_PREFIX.as_bytes()) == Some(LOGIN.name.as_bytes())
+            && let Ok(login) = OAuth2PerRoute::decode(view::value(config, tag::any::VALUE))
+            && let Some(credentials) = login.config.and_then(|config| config.credentials)
+        {
+            secrets.extend(credentials.token_secret.map(|secret| secret.name));
+            if let Some(TokenFormation::HmacSecret(secret)) = credentials.token_formation {
+                secrets.insert(secret.name);
+            }
+        }
+    });
+    secrets
+}
 
 fn jwt(token: &JwtValidation, header: &str, prefixes: &[&str]) -> JwtAuthentication {
     let from_headers = prefixes.iter().map(|prefix| JwtHeader {
@@ -293,6 +315,6 @@ fn login(login: &Login, pass_through_matcher: Vec<HeaderMatcher>) -> Any {
     // Browsers drop a cookie above 4 kB, which many ID tokens exceed.
     wire::append(&mut config, COOKIE_CHUNKING_FIELD, &[]);
     let mut per_route = wire::any(&OAuth2PerRoute::default());
-    wire::append(&mut per_route.value, 1, &config);
+    wire::append(&mut per_route.value, tag::oauth2_per_route::CONFIG, &config);
     per_route
 }

@@ -7,9 +7,10 @@ use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::{DirectResponseAction, Route, VirtualHost};
 
 use super::SlotFilters;
-use crate::gateway::route::{ROUTES, VIRTUAL_HOSTS, catch_all_route};
+use crate::gateway::route::catch_all_route;
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::wire;
+use crate::wire::view::{HostView, Node};
+use crate::wire::{self, tag};
 
 const STATUS: u32 = 500;
 
@@ -17,10 +18,10 @@ const STATUS: u32 = 500;
 /// or `None` if it has no such route. Otherwise Envoy would keep serving an earlier table, which may be
 /// less protected. A virtual host that has such a policy itself, or a matcher tree, fails as a whole.
 pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Option<XdsResource> {
-    let is_protected = |encoded: &[u8]| (SlotFilters::named_in(encoded) & filters).restricts();
-    let body = wire::rewrite_fields(&table.body, &[VIRTUAL_HOSTS], |host| {
-        let mut others = wire::fields(host).filter(|field| field.tag != ROUTES);
-        if others.any(|field| is_protected(field.raw)) {
+    let is_protected =
+        |node, encoded: &[u8]| (SlotFilters::configured_by(node, encoded) & filters).restricts();
+    let body = wire::rewrite_fields(&table.body, &[tag::table::VIRTUAL_HOSTS], |host| {
+        if is_protected(Node::Host, &HostView::new(host).settings) {
             let host = VirtualHost::decode(host.clone()).ok()?;
             let closed = VirtualHost {
                 name: host.name,
@@ -31,8 +32,9 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
             };
             return Some(closed.encode_to_vec());
         }
-        wire::rewrite_fields(host, &[ROUTES], |route| {
-            let route = Route::decode(is_protected(route).then(|| route.clone())?).ok()?;
+        wire::rewrite_fields(host, &[tag::host::ROUTES], |route| {
+            let route =
+                Route::decode(is_protected(Node::Route, route).then(|| route.clone())?).ok()?;
             let response = DirectResponseAction {
                 status: STATUS,
                 ..DirectResponseAction::default()
@@ -48,6 +50,7 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
     })?;
     Some(XdsResource {
         version: XdsResourceVersion::from_body(&body),
+        filters: SlotFilters::configured_by(Node::Table, &body),
         body: Bytes::from(body),
         ..table.clone()
     })

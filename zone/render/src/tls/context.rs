@@ -28,7 +28,7 @@ use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
 use crate::tls::secret;
-use crate::wire;
+use crate::wire::{self, tag};
 
 /// ALPN protocol that mesh clients offer. Servers use it to tell mesh mTLS from other TLS.
 pub const MESH_ALPN: &str = "kuma";
@@ -360,18 +360,22 @@ fn validation_context(
     }
 }
 
-/// Field number of `Cluster.transport_socket_matches`, under which the result of [`socket_match`]
-/// is appended.
-pub const SOCKET_MATCHES_FIELD: u32 = 43;
-
 /// Encodes a `Cluster.TransportSocketMatch` that uses `socket` for the endpoints with this encoded
 /// metadata (gateway-xds §4.7). It is encoded by hand because the metadata needs a deterministic
 /// order (see `wire`).
 pub fn socket_match(host: &str, metadata: &[u8], socket: &TransportSocket) -> Vec<u8> {
     let mut body = Vec::new();
-    wire::append(&mut body, 1, host.as_bytes());
-    wire::append(&mut body, 2, metadata);
-    wire::append(&mut body, 3, &socket.encode_to_vec());
+    wire::append(
+        &mut body,
+        tag::transport_socket_match::NAME,
+        host.as_bytes(),
+    );
+    wire::append(&mut body, tag::transport_socket_match::MATCH, metadata);
+    wire::append(
+        &mut body,
+        tag::transport_socket_match::TRANSPORT_SOCKET,
+        &socket.encode_to_vec(),
+    );
     body
 }
 

@@ -12,22 +12,21 @@ pub(crate) struct EncodedField<'a> {
     /// The complete field, including its key.
     pub(crate) raw: &'a [u8],
     /// The payload of a length-delimited field. Empty for other wire types.
-    pub(crate) content: Bytes,
+    pub(crate) content: &'a [u8],
 }
 
 /// Iterates over the fields of an encoded message. Stops at the first malformed field.
-pub(crate) fn fields(message: &Bytes) -> impl Iterator<Item = EncodedField<'_>> {
-    // Reading from a slice changes no reference count.
-    let mut rest = &**message;
+pub(super) fn fields(message: &[u8]) -> impl Iterator<Item = EncodedField<'_>> {
+    let mut rest = message;
     std::iter::from_fn(move || {
         let start = message.len() - rest.len();
         let (tag, kind) = decode_key(&mut rest).ok()?;
         let content = if kind == WireType::LengthDelimited {
             let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
-            message.slice_ref(rest.split_off(..length)?)
+            rest.split_off(..length)?
         } else {
             skip_field(kind, tag, &mut rest, DecodeContext::default()).ok()?;
-            Bytes::new()
+            &[]
         };
         let raw = &message[start..message.len() - rest.len()];
         Some(EncodedField { tag, raw, content })
@@ -49,7 +48,7 @@ pub(crate) fn rewrite_fields(
         let start = end;
         end += field.raw.len();
         if tags.contains(&field.tag)
-            && let Some(content) = change(&field.content)
+            && let Some(content) = change(&message.slice_ref(field.content))
         {
             output.extend_from_slice(&message[copied..start]);
             append(&mut output, field.tag, &content);
@@ -80,7 +79,7 @@ mod tests {
         });
         let rewritten = Bytes::from(rewritten.unwrap());
         let contents: Vec<_> = fields(&rewritten).map(|field| field.content).collect();
-        assert_eq!(contents, ["a", "b", "c!", "d!"]);
+        assert_eq!(contents, ["a", "b", "c!", "d!"].map(str::as_bytes));
         assert_eq!(rewrite_fields(&message, &[1, 2, 3], |_| None), None);
     }
 }

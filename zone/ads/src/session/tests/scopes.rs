@@ -1,5 +1,11 @@
 //! Tests of scoped routes (SRDS).
 
+use torii_proto::envoy::extensions::filters::http::oauth2::v3::{
+    OAuth2Config, OAuth2Credentials, OAuth2PerRoute,
+};
+use torii_proto::envoy::extensions::transport_sockets::tls::v3::SdsSecretConfig;
+use torii_render::wire;
+
 use super::*;
 
 /// Builds a scoped listener with one route configuration per `(name, content, cluster)` host.
@@ -269,14 +275,20 @@ fn second_filter_chain_switches_to_scopes_after_they_arrive() {
     envoy.expect_one("L+l");
 }
 
-/// Builds a large host whose index selects `tables`, beside `others`.
+/// Builds a large host whose index selects `tables`, beside `others`. Each table has a name and the
+/// secret of its login, which is empty if it has none.
 fn indexed(revision: u64, tables: &[(&str, &str)], others: &[TypedResource]) -> Arc<DesiredConfig> {
     let names = Vec::from_iter(tables.iter().map(|(name, _)| *name));
     let (type_url, index) = route("index", &names.concat(), &[]);
     let index = (type_url, index.with_routes(arcs(&names)));
     let mut resources = vec![scoped_listener("l", ""), scope("index", "index"), index];
-    for (name, content) in tables {
-        resources.extend(host_resources(&[(name, content, "blue")]));
+    for (name, secret) in tables {
+        for (type_url, mut resource) in host_resources(&[(name, "", "blue")]) {
+            if type_url == R && !secret.is_empty() {
+                resource = login_table(name, secret).with_clusters(resource.clusters);
+            }
+            resources.push((type_url, resource));
+        }
     }
     config(revision, &[&resources[..], others].concat())
 }
@@ -285,8 +297,28 @@ fn other_host() -> Vec<TypedResource> {
     vec![scope("other", "other"), route("other", "", &["blue"])]
 }
 
-/// Text that [`SlotFilters`](torii_render::slot::SlotFilters) takes for a protected route.
-const PROTECTED: &str = "torii.policy.login";
+fn login_table(name: &str, secret: &str) -> XdsResource {
+    let credentials = OAuth2Credentials {
+        token_secret: Some(SdsSecretConfig {
+            name: secret.to_owned(),
+            sds_config: None,
+        }),
+        ..OAuth2Credentials::default()
+    };
+    let login = OAuth2PerRoute {
+        config: Some(OAuth2Config {
+            credentials: Some(credentials),
+            ..OAuth2Config::default()
+        }),
+    };
+    let table = RouteConfiguration {
+        typed_per_filter_config: [("torii.policy.login".to_owned(), wire::any(&login))].into(),
+        ..RouteConfiguration::default()
+    };
+    XdsResource::new(name, &table)
+}
+
+const PROTECTED: &str = "login:kept:client";
 
 /// Returns an Envoy that has the tables `kept` and `old`, and the response with the table `new`.
 fn with_new_path_table(

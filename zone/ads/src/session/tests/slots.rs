@@ -32,7 +32,7 @@ fn with_policy(
     let table = XdsResource::new("r", &table);
     let resources = [
         with_extensions(listener("l", "", &["r"]), &[SLOT]),
-        (X, slot::render(SLOT, SlotFilters::named_in(&table.body))),
+        (X, slot::render(SLOT, table.filters)),
         (R, table),
     ];
     config(revision, &[&resources[..], others].concat())

@@ -1,6 +1,7 @@
 use prost::Message as _;
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::listener::v3::{FilterChain, Listener};
+use torii_proto::envoy::config::route::v3::RouteConfiguration;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::rpc::Status;
 use torii_render::slot::{self, SlotFilters};
@@ -216,17 +217,19 @@ fn crash_during_start_keeps_scopes_and_their_routes() {
     );
 }
 
-/// Returns a slot, or a table that configures the same filters.
+/// Returns a slot, or a table that needs it.
 fn with_filters(type_url: &str, version: &str, filters: SlotFilters) -> Resource {
-    let body = slot::render("policies:web:authentication", filters)
-        .body
-        .to_vec();
-    let name = if type_url == ROUTE {
-        "web"
-    } else {
-        "policies:web:authentication"
-    };
-    resource(type_url, name, version, body)
+    if type_url != ROUTE {
+        let slot = slot::render("policies:web:authentication", filters);
+        return resource(type_url, &slot.name, version, slot.body.to_vec());
+    }
+    let mut table = RouteConfiguration::default();
+    if !filters.is_empty() {
+        table
+            .typed_per_filter_config
+            .insert("torii.policy.authentication".to_owned(), Any::default());
+    }
+    resource(type_url, "web", version, table.encode_to_vec())
 }
 
 #[test]

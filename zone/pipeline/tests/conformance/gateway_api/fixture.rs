@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
 use torii_index::{GatewayView, Index, ProxyId};
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables, XdsSnapshot};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms};
+use torii_render::{Rendered, XdsSnapshot};
 
 use crate::client::{Client, Response};
 use crate::envoy::Envoy;
@@ -132,13 +132,7 @@ impl ServedGateway {
         let shared = GroupRenderer::with_host_tables().render(&view.group);
         let mut renderer = PerProxyRenderer::default();
         let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
-        let sent = renderer.convert_to_ecds(
-            &shared,
-            &rendered.resources,
-            &mut EcdsRouteTables::default(),
-        );
-        let sent = renderer.convert_to_scoped_routes(&sent, &mut ScopedRouteTables::default());
-        let sent = RouteTrees::default().convert(&sent);
+        let sent = renderer.encode(&shared, &rendered.resources, &mut TableForms::default());
         let ports = view
             .group
             .api

@@ -277,7 +277,11 @@ fn socket_match_selects_by_endpoint_tags() {
     }
     .encode_to_vec();
     let encoded = socket_match("httpbin.com", &encode_metadata(&endpoint), &socket);
-    wire::append(&mut cluster, SOCKET_MATCHES_FIELD, &encoded);
+    wire::append(
+        &mut cluster,
+        wire::tag::cluster::TRANSPORT_SOCKET_MATCHES,
+        &encoded,
+    );
     let json = descriptor::to_json(TypeUrl::Cluster.as_str(), &cluster).unwrap();
     let expected = json!([{
         "name": "httpbin.com",

@@ -5,8 +5,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use torii_index::{Index, ProxyId};
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, PathSplit, Rendered, RouteTrees, ScopedRouteTables};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms};
+use torii_render::slot::SlotFilters;
+use torii_render::{PathSplit, Rendered};
 
 use super::app::App;
 use super::network::Network;
@@ -223,22 +224,23 @@ pub(crate) fn render(zone: &Index, form: Form) -> Rendered {
         ..PerProxyInput::new(view.proxy)
     };
     let mut rendered = renderer.render(&shared, &input);
-    let mut sent = renderer.convert_to_ecds(
-        &shared,
-        &rendered.resources,
-        &mut EcdsRouteTables::default(),
-    );
-    if form.scoped {
-        let mut limits = PathSplit::default();
-        if form.by_path {
-            (limits.host_routes, limits.table_routes) = (10, 1);
+    let limits = if form.by_path {
+        PathSplit {
+            host_routes: 10,
+            table_routes: 1,
         }
-        sent = renderer.convert_to_scoped_routes(&sent, &mut ScopedRouteTables::new(limits));
+    } else {
+        PathSplit::default()
+    };
+    let mut forms = TableForms::new(form.scoped.then_some(limits), form.tree);
+    rendered.resources = renderer.encode(&shared, &rendered.resources, &mut forms);
+    for (type_url, resource) in rendered.resources.iter() {
+        assert_eq!(
+            resource.filters,
+            SlotFilters::decode(type_url, &resource.body),
+            "{resource:?}"
+        );
     }
-    if form.tree {
-        sent = RouteTrees::default().convert(&sent);
-    }
-    rendered.resources = sent;
     rendered
 }
 
