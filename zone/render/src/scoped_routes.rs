@@ -11,7 +11,8 @@
 //! keeps its subscriptions while it drains, so its connections still follow every change.
 //!
 //! The split runs on the output of the renderer and of ProxyTemplates. For the Gateway API, the
-//! renderer produces only the split form, and its listeners always use it.
+//! renderer produces only the split form unless a patch needs the whole, and the listeners use the split
+//! form whenever it is equivalent.
 //!
 //! A host with very many routes is split further, by path prefix (decision 044).
 
@@ -97,7 +98,18 @@ impl ScopedRouteTables {
         snapshot: &XdsSnapshot,
         listeners: &mut ScopedListeners,
     ) -> XdsSnapshot {
-        self.update(snapshot);
+        self.convert_preferring(snapshot, listeners, &|_| false)
+    }
+
+    /// Like [`Self::convert`], but a table whose name `prefers_split` accepts is used in its split form at
+    /// any size, if that routes requests the same way.
+    pub fn convert_preferring(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        listeners: &mut ScopedListeners,
+        prefers_split: &dyn Fn(&str) -> bool,
+    ) -> XdsSnapshot {
+        self.update(snapshot, prefers_split);
         let mut output = snapshot.clone();
         let tables = self.paths.convert(&self.output, self.limits);
         output.copy_type_from(TypeUrl::Route, tables);
@@ -106,8 +118,9 @@ impl ScopedRouteTables {
         for input in snapshot.of_type(TypeUrl::Listener) {
             let is_preferred = |name: &&Arc<str>| {
                 let split = self.split_tables.get(*name);
-                split.is_some_and(SplitRouteTable::is_preferred)
-                    || is_rendered_split(snapshot, name)
+                split.is_some_and(|split| {
+                    split.is_equivalent() && (split.is_large() || prefers_split(name))
+                }) || is_rendered_split(snapshot, name)
             };
             let tables: BTreeSet<_> = input.routes.iter().filter(is_preferred).cloned().collect();
             if tables.is_empty() {
@@ -133,7 +146,7 @@ impl ScopedRouteTables {
         output
     }
 
-    fn update(&mut self, snapshot: &XdsSnapshot) {
+    fn update(&mut self, snapshot: &XdsSnapshot, prefers_split: &dyn Fn(&str) -> bool) {
         let changed = |type_url| snapshot.changed_since(type_url, &self.input);
         // Removals come first, because the parts of a table keep their names when the renderer
         // starts or stops splitting it.
@@ -149,7 +162,7 @@ impl ScopedRouteTables {
             changed(TypeUrl::Route).filter_map(|name| snapshot.get(TypeUrl::Route, name))
         {
             self.output.insert(TypeUrl::Route, resource.clone());
-            if self.needs_split_form(resource) {
+            if prefers_split(&resource.name) || self.needs_split_form(resource) {
                 let split = self.split_tables.entry(resource.shared_name()).or_default();
                 split.update(resource, self.limits, &mut self.output);
             }

@@ -166,7 +166,14 @@ impl PerProxyRenderer {
             .ecds
             .convert(snapshot, &shared.rate_limits, &mut self.ecds);
         if let Some(scoped) = &mut forms.scoped {
-            output = scoped.convert(&output, &mut self.scoped);
+            // These are split without patches, and a change of form would drain the listener.
+            let tables = &shared.translation.gateway.route_tables;
+            let prefers_split = |name: &str| {
+                tables
+                    .get(name)
+                    .is_some_and(|table| table.exact_hosts.is_some())
+            };
+            output = scoped.convert_preferring(&output, &mut self.scoped, &prefers_split);
         }
         if let Some(trees) = &mut forms.trees {
             output = trees.convert(&output);

@@ -149,6 +149,33 @@ fn header_value_that_names_filter_fills_no_slot() {
 }
 
 #[test]
+fn patch_of_hosts_changes_no_listener_or_scope() {
+    let mut zone = Zone::new(
+        "{name: l0, port: 80, protocol: HTTP}, {name: l1, port: 443, protocol: HTTPS, hostname: '*.com', tls: {certificateRefs: [{name: cert}]}}",
+    );
+    for listener in ["l0", "l1"] {
+        zone.write(
+            &route("HTTPRoute", listener, listener, "a.com", &["a"]),
+            true,
+        );
+    }
+    let before = zone.render();
+    let patch = "type: MeshProxyPatch\nname: p\nspec: {default: {appendModifications: [{virtualHost: {operation: Patch, value: 'includeRequestAttemptCount: true'}}]}}";
+    zone.write(patch, true);
+    let after = zone.render().resources;
+    for (type_url, old) in before.resources.iter() {
+        let new = after.get(type_url, &old.name).unwrap();
+        assert_eq!(
+            new.version != old.version,
+            type_url == TypeUrl::Route,
+            "{old:?}"
+        );
+    }
+    zone.write(patch, false);
+    assert_eq!(zone.render(), before);
+}
+
+#[test]
 fn table_of_host_has_tags_only_while_route_stays_in_mesh() {
     let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
     for (backend, expected) in [

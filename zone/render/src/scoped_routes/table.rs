@@ -85,9 +85,14 @@ struct Content<'a> {
 }
 
 impl SplitRouteTable {
-    /// Returns whether the listener should use the split form.
-    pub(super) fn is_preferred(&self) -> bool {
-        (self.has_many_hosts || self.has_large_host) && self.is_equivalent
+    /// Returns whether the split form is worth its second lookup.
+    pub(super) fn is_large(&self) -> bool {
+        self.has_many_hosts || self.has_large_host
+    }
+
+    /// Returns whether both forms route all requests the same way.
+    pub(super) fn is_equivalent(&self) -> bool {
+        self.is_equivalent
     }
 
     /// Splits `original` and updates its parts in `output`. Decodes only the hosts that changed.
@@ -168,7 +173,7 @@ impl Host {
         clusters.extend(mirrors.map(|mirror| Arc::from(&*mirror.cluster)));
         let filters = SlotFilters::configured_by(Node::Host, &fields.settings)
             | routes.list.iter().map(|route| route.slot_filters).collect();
-        if filters.restricts() {
+        if !filters.is_empty() {
             // Finding these in the filters' configuration would be slow, and a superset only waits longer.
             let of_policies = original
                 .clusters
