@@ -12,6 +12,17 @@ touch "$work/fetch/src/lib.rs"
 printf '[package]\nname = "fetch"\nedition = "2024"\n[dependencies]\nenvoy-types = "=%s"\n[workspace]\n' "$version" >"$work/fetch/Cargo.toml"
 cargo vendor --quiet --manifest-path "$work/fetch/Cargo.toml" "$work/vendor" >"$work/vendor.log"
 cd "$work/vendor/envoy-types/proto"
+# The crate lacks these two messages of the xDS API, which Envoy implements.
+cat >xds/xds/type/matcher/v3/cel.proto <<'PROTO'
+syntax = "proto3";
+package xds.type.matcher.v3;
+import "xds/type/v3/cel.proto";
+message CelMatcher {
+  xds.type.v3.CelExpression expr_match = 1;
+  string description = 2;
+}
+message HttpAttributesCelMatchInput {}
+PROTO
 # Omit source info and sort the files so that the output is reproducible.
 find data-plane-api xds -name '*.proto' | LC_ALL=C sort | sed 's|^[^/]*/||' > "$work/files"
 protoc --include_imports --descriptor_set_out="$work/envoy.bin" \

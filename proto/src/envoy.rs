@@ -19,6 +19,7 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/envoy/mod.rs"));
 }
 
+pub use generated::cel;
 pub use generated::envoy::*;
 pub use generated::google;
 pub use generated::opentelemetry;
