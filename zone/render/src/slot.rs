@@ -14,6 +14,7 @@ mod composite;
 pub(crate) mod health;
 mod limits;
 mod responses;
+mod shared;
 
 use std::ops::{BitAnd, BitOr, Range, Sub};
 use std::sync::Arc;
@@ -37,6 +38,7 @@ pub use access::agent_cluster;
 pub use authentication::login_secrets;
 pub use closed::close_protected_routes;
 pub(crate) use responses::backend_cookie;
+pub(crate) use shared::SharedValues;
 pub use torii_ir::name::LOGIN_SECRET_PREFIX;
 
 const FILTER_PREFIX: &str = "torii.policy.";
@@ -245,17 +247,31 @@ pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
     XdsResource::from_body(name, body.into()).with_filters(filters)
 }
 
-/// Returns the configurations that give a route or virtual host the policies `own` in place of those
-/// that it inherits.
-pub(crate) fn configs(own: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies>) -> Configs {
-    if Arc::ptr_eq(own, inherited) {
+/// Returns the configurations of a virtual host with these policies.
+pub(crate) fn host_configs(policies: &HttpPolicies) -> Configs {
+    FILTERS
+        .iter()
+        .filter_map(|filter| {
+            let config = (filter.config)(policies)?;
+            Some((format!("{FILTER_PREFIX}{}", filter.name), config))
+        })
+        .collect()
+}
+
+/// Returns the configurations that give a route `policies` in place of those that it inherits. They lack
+/// the large values, so the route also needs [`SharedValues::mark`].
+pub(crate) fn configs(policies: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies>) -> Configs {
+    if Arc::ptr_eq(policies, inherited) {
         return Vec::new();
     }
-    let changed = FILTERS.iter().filter_map(|filter| {
-        let config = match ((filter.config)(own), (filter.config)(inherited)) {
-            (own, inherited) if own == inherited => None,
+    let inline = FILTERS
+        .iter()
+        .filter(|filter| !shared::is_on_host(filter, policies));
+    let changed = inline.filter_map(|filter| {
+        let config = match ((filter.config)(policies), (filter.config)(inherited)) {
+            (config, inherited) if config == inherited => None,
             (None, _) => (filter.off)(inherited),
-            (own, _) => own,
+            (config, _) => config,
         };
         Some((format!("{FILTER_PREFIX}{}", filter.name), config?))
     });

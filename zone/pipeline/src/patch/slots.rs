@@ -85,7 +85,7 @@ pub(super) fn keep_enforced(
             && let Some(closed) = slot::close_protected_routes(table, SlotFilters::ALL)
         {
             let reason = format!(
-                "removes edge policies from route table {}, so its protected routes answer 500: add to typedPerFilterConfig instead of replacing it",
+                "removes edge policies from route table {}, so its protected routes answer 500: add to typedPerFilterConfig and metadata instead of replacing them",
                 table.name
             );
             report.error(location, &*source.field, reason);
@@ -124,25 +124,44 @@ fn drops_policies(before: &XdsResource, after: &XdsResource) -> bool {
         return false;
     }
     let (before, after) = (configured_filters(before), configured_filters(after));
-    after
-        .iter()
-        .any(|(place, now)| before.get(place).is_some_and(|had| !had.is_subset(now)))
+    after.iter().any(|(place, versions)| {
+        before.get(place).is_some_and(|generated| {
+            versions
+                .iter()
+                .any(|now| !generated.iter().any(|had| had.is_subset(now)))
+        })
+    })
 }
 
-/// Returns the filters of the slot that each virtual host and route configures, by their names.
-fn configured_filters(table: &XdsResource) -> BTreeMap<(String, Option<String>), BTreeSet<String>> {
-    let mut found = BTreeMap::new();
+/// The name of a virtual host, and that of a route in it. Several routes can have the same name.
+type Place = (String, Option<String>);
+
+/// Returns the names of the slots' filters that each virtual host and route configures, and the markers
+/// by which a route selects values of its host.
+fn configured_filters(table: &XdsResource) -> BTreeMap<Place, Vec<BTreeSet<String>>> {
+    let mut found: BTreeMap<Place, Vec<_>> = BTreeMap::new();
     for host in decode::<RouteConfiguration>(&table.body)
         .unwrap_or_default()
         .virtual_hosts
     {
-        let routes = host
-            .routes
-            .into_iter()
-            .map(|route| (Some(route.name), route.typed_per_filter_config));
-        for (route, configs) in routes.chain([(None, host.typed_per_filter_config)]) {
-            let names = configs.into_keys().filter(|name| slot::is_own_name(name));
-            found.insert((host.name.clone(), route), names.collect());
+        let routes = host.routes.into_iter().map(|route| {
+            (
+                Some(route.name),
+                route.typed_per_filter_config,
+                route.metadata,
+            )
+        });
+        for (route, configs, metadata) in routes.chain([(None, host.typed_per_filter_config, None)])
+        {
+            let mut names: BTreeSet<_> = configs.into_keys().collect();
+            for (filter, marker) in metadata.unwrap_or_default().filter_metadata {
+                names.extend(marker.fields.keys().map(|key| format!("{filter}/{key}")));
+            }
+            names.retain(|name| slot::is_own_name(name));
+            found
+                .entry((host.name.clone(), route))
+                .or_default()
+                .push(names);
         }
     }
     found

@@ -351,7 +351,16 @@ fn others() -> impl Strategy<Value = String> {
     let policy = |kind: &str, conf: &str| {
         format!("type: {kind}\nname: p\nsources: {all}\ndestinations: {all}\nconf: {conf}")
     };
+    let large_page = |route: &str| {
+        format!(
+            "type: ErrorPagePolicy\nname: {route}.ns\nspec: {{targetRefs: [{{kind: HTTPRoute, name: {route}}}], pages: [{{statuses: [404], body: {{inline: {}}}}}]}}",
+            route.repeat(1024)
+        )
+    };
     select(vec![
+        large_page("r0"),
+        large_page("r1"),
+        [large_page("r2"), large_page("r3")].join("\n---\n"),
         service("b", &["7001"]),
         policy("Timeout", "{http: {requestTimeout: 1s}}"),
         policy("Retry", "{http: {numRetries: 2}}"),

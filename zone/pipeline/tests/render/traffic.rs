@@ -16,6 +16,7 @@ mod parity;
 mod retries;
 mod security;
 mod services;
+mod shared_values;
 mod sidecar_routes;
 pub(crate) mod table_forms;
 

@@ -171,6 +171,7 @@ pub(super) struct HostContext<'a> {
     pub(super) retry: Option<&'a RetryPolicy>,
     /// The edge policies of the virtual host. A route configures only the filters in which it differs.
     pub(super) policies: &'a std::sync::Arc<torii_ir::HttpPolicies>,
+    pub(super) shared: &'a crate::slot::SharedValues,
     /// Whether the virtual host or a patch may give every request a retry condition.
     pub(super) may_add_retries: bool,
 }

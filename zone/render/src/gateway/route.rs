@@ -13,8 +13,8 @@ use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::virtual_host::TlsRequirementType;
 use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::config::route::v3::{
-    CookieMatcher, DirectResponseAction, RetryPolicy, Route, RouteAction, RouteConfiguration,
-    RouteMatch, VirtualHost,
+    CookieMatcher, DirectResponseAction, Route, RouteAction, RouteConfiguration, RouteMatch,
+    VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 
@@ -51,11 +51,11 @@ pub(super) fn encode_config_head(name: &str, tags: Option<&str>) -> Vec<u8> {
 }
 
 /// Encodes a virtual host without its routes, but with its fallback route (gateway-xds §3.2).
-/// `table` names its route configuration, and `retry` is the policy for routes that set none.
+/// `table` names its route configuration.
 pub(super) fn encode_host_head(
     table: &str,
     host: &ir::VirtualHost,
-    retry: Option<&RetryPolicy>,
+    context: HostContext<'_>,
 ) -> Vec<u8> {
     // Only the routes of the health endpoint pay for its filter.
     let health = host.health.iter();
@@ -69,19 +69,20 @@ pub(super) fn encode_host_head(
         typed_per_filter_config: filters::for_host(host).chain(health).collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
-        routes: own_routes::for_host(table, host)
+        routes: own_routes::for_host(table, host, context.shared)
             .chain(host.fallback.map(fallback_route))
             .collect(),
         request_headers_to_add: header::options(&host.request.values),
         require_tls: require_tls as i32,
         response_headers_to_add: header::options(&host.response.values),
         response_headers_to_remove: host.response.remove.to_vec(),
-        retry_policy: retry.cloned(),
+        retry_policy: context.retry.cloned(),
         request_body_buffer_limit: Some(UInt64Value {
             value: MAX_BUFFERED_BODY_BYTES,
         }),
         ..VirtualHost::default()
     };
+    context.shared.add_to(&mut message);
     if has_safe_method_retries(host) {
         retry::retry_safe_methods(&mut message);
     }
@@ -127,6 +128,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         message.metadata =
             limit.map(|limit| rate_limit::route_metadata(&limit.source.resource.name));
     }
+    context.shared.mark(&rule.policies, &mut message);
     let filter_configs = encode_filter_configs(route, context);
     for (mut pinned, cookie) in pin_backends(rule, &mut message) {
         write_matches(

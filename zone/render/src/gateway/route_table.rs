@@ -16,7 +16,7 @@ use crate::gateway::action::HostContext;
 use crate::gateway::route;
 use crate::policy::retry;
 use crate::resource::XdsResource;
-use crate::slot::SlotFilters;
+use crate::slot::{SharedValues, SlotFilters};
 use crate::wire::view::Node;
 use crate::wire::{self, tag};
 
@@ -42,6 +42,7 @@ struct EncodedHost {
     /// Where each route starts within the message, followed by the length of the message.
     offsets: Vec<usize>,
     filters: SlotFilters,
+    shared: SharedValues,
 }
 
 impl EncodedTable {
@@ -76,28 +77,14 @@ impl EncodedTable {
         body.reserve(self.body.len());
         let mut hosts = Vec::with_capacity(table.hosts.len());
         for host in table.all_hosts() {
-            let (message, offsets, filters) = match previous.remove(&host.domain) {
-                Some(old) if Arc::ptr_eq(&old.host, host) => {
-                    (self.body.slice(old.range), old.offsets, old.filters)
-                }
-                old => {
-                    let (message, offsets) =
-                        self.encode_host(name, host, old.as_ref(), &table.tags_header);
-                    let filters = slot_filters(host, &message, &offsets);
-                    (message, offsets, filters)
-                }
-            };
-            wire::append(&mut body, tag::table::VIRTUAL_HOSTS, &message);
-            let range = body.len() - message.len()..body.len();
-            hosts.push((
-                host.domain.clone(),
-                EncodedHost {
-                    host: host.clone(),
-                    range,
-                    offsets,
-                    filters,
+            let encoded = match previous.remove(&host.domain) {
+                Some(old) if Arc::ptr_eq(&old.host, host) => EncodedHost {
+                    range: append_host(&mut body, &self.body[old.range.clone()]),
+                    ..old
                 },
-            ));
+                old => self.encode_host(name, host, old.as_ref(), &table.tags_header, &mut body),
+            };
+            hosts.push((host.domain.clone(), encoded));
         }
         for removed in previous.values() {
             self.release(&removed.host.routes);
@@ -115,19 +102,22 @@ impl EncodedTable {
         Some(resource.with_clusters(self.clusters.keys().chain(probes).cloned()))
     }
 
-    /// Encodes a virtual host whose previous version is `old`. Returns the message and its offsets.
+    /// Encodes a virtual host whose previous version is `old`, and appends it to `body`.
     fn encode_host(
         &mut self,
         table: &str,
-        host: &ir::VirtualHost,
+        host: &Arc<ir::VirtualHost>,
         old: Option<&EncodedHost>,
         tags: &str,
-    ) -> (Bytes, Vec<usize>) {
+        body: &mut Vec<u8>,
+    ) -> EncodedHost {
         let retry = host.common_retry.as_deref().map(retry::policy);
         let is_final = self.is_final;
         let may_add_retries =
             |host: &ir::VirtualHost| !is_final || route::has_safe_method_retries(host);
+        let shared = SharedValues::new(host);
         let context = HostContext {
+            shared: &shared,
             tags,
             retry: retry.as_ref(),
             policies: &host.policies,
@@ -137,6 +127,7 @@ impl EncodedTable {
             Some(old)
                 if old.host.common_retry == host.common_retry
                     && old.host.policies == host.policies
+                    && old.shared == shared
                     && may_add_retries(&old.host) == context.may_add_retries =>
             {
                 (
@@ -150,7 +141,7 @@ impl EncodedTable {
                 (&[][..], &[][..], Bytes::new())
             }
         };
-        let mut message = route::encode_host_head(table, host, context.retry);
+        let mut message = route::encode_host_head(table, host, context);
         message.reserve(old_message.len());
         let mut offsets = Vec::with_capacity(host.routes.len() + 1);
         // Both lists are in order of precedence, so one pass finds the routes that they share.
@@ -183,7 +174,13 @@ impl EncodedTable {
         self.release(&old_routes[next..]);
         offsets.push(message.len());
         route::write_host_tail(host, &mut message);
-        (Bytes::from(message), offsets)
+        EncodedHost {
+            host: host.clone(),
+            range: append_host(body, &message),
+            filters: slot_filters(host, &message, &offsets),
+            offsets,
+            shared,
+        }
     }
 
     /// Removes the cluster references of routes that are no longer in the table.
@@ -197,6 +194,12 @@ impl EncodedTable {
             }
         }
     }
+}
+
+/// Appends an encoded virtual host to a table, and returns where it is.
+fn append_host(body: &mut Vec<u8>, host: &[u8]) -> Range<usize> {
+    wire::append(body, tag::table::VIRTUAL_HOSTS, host);
+    body.len() - host.len()..body.len()
 }
 
 /// Returns the filters that an encoded host configures. Most routes share their policies with the host

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use torii_ir::edge::{
-    ApiKeys, AuthenticationMethod, ID_TOKEN_HEADER, JwtValidation, KeyLocation, Login, Passwords,
+    ApiKeys, Authentication, AuthenticationMethod, ID_TOKEN_HEADER, JwtValidation, KeyLocation,
+    Login, Passwords,
 };
 use torii_ir::name::AGENT_CLUSTER;
 use torii_ir::{Duration, ValueMatch};
@@ -39,6 +40,7 @@ use torii_proto::envoy::extensions::filters::http::oauth2::v3::{
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::matcher::v3::PathMatcher;
 use torii_proto::envoy::r#type::matcher::v3::path_matcher::Rule as PathRule;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::OnMatch;
 
 use super::{FILTER_PREFIX, SlotFilter, access, composite};
 use crate::resource::XdsResource;
@@ -73,18 +75,25 @@ pub(super) const LOGIN: SlotFilter = SlotFilter {
 };
 
 pub(super) const CREDENTIALS: SlotFilter = composite::filter("authentication", true, |policies| {
-    Some(match &policies.authentication.as_ref()?.method {
+    Some(composite::unconditional(check(
+        policies.authentication.as_ref()?,
+    )))
+});
+
+/// Returns the action that runs the filter of a policy.
+pub(super) fn check(policy: &Authentication) -> OnMatch {
+    match &policy.method {
         // The scheme's name is not case-sensitive, but Envoy's prefix is.
         AuthenticationMethod::Jwt(token) => {
-            composite::always(&jwt(token, "authorization", &["Bearer ", "bearer "]))
+            composite::execute(&jwt(token, "authorization", &["Bearer ", "bearer "]))
         }
         AuthenticationMethod::Oidc(login) => {
-            composite::always(&jwt(&login.id_token, ID_TOKEN_HEADER, &[""]))
+            composite::execute(&jwt(&login.id_token, ID_TOKEN_HEADER, &[""]))
         }
-        AuthenticationMethod::ApiKey(keys) => composite::always(&api_keys(keys)),
-        AuthenticationMethod::Basic(passwords) => composite::always(&basic(passwords)),
-    })
-});
+        AuthenticationMethod::ApiKey(keys) => composite::execute(&api_keys(keys)),
+        AuthenticationMethod::Basic(passwords) => composite::execute(&basic(passwords)),
+    }
+}
 
 /// Returns the names of the secrets (SDS) that the logins of a route table need.
 pub fn login_secrets(table: &XdsResource) -> BTreeSet<String> {

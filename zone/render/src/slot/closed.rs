@@ -6,7 +6,7 @@ use prost::Message as _;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::{DirectResponseAction, Route, VirtualHost};
 
-use super::SlotFilters;
+use super::{SlotFilters, shared};
 use crate::gateway::route::catch_all_route;
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::wire::view::{HostView, Node};
@@ -21,8 +21,18 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
     let is_protected =
         |node, encoded: &[u8]| (SlotFilters::configured_by(node, encoded) & filters).restricts();
     let body = wire::rewrite_fields(&table.body, &[tag::table::VIRTUAL_HOSTS], |host| {
-        if is_protected(Node::Host, &HostView::new(host).settings) {
-            let host = VirtualHost::decode(host.clone()).ok()?;
+        if !is_protected(Node::Host, host) {
+            return None;
+        }
+        let view = HostView::new(host);
+        let mut host = view.decode_settings();
+        // The routes that select these values are closed below, and Envoy may be rejecting one of them.
+        host.typed_per_filter_config.retain(|name, config| {
+            !((SlotFilters::of_filter(name.as_bytes()) & filters).restricts()
+                && shared::serves_only_marked_routes(name, config))
+        });
+        let mut output = host.encode_to_vec();
+        if is_protected(Node::Host, &output) {
             let closed = VirtualHost {
                 name: host.name,
                 domains: host.domains,
@@ -32,9 +42,12 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
             };
             return Some(closed.encode_to_vec());
         }
-        wire::rewrite_fields(host, &[tag::host::ROUTES], |route| {
-            let route =
-                Route::decode(is_protected(Node::Route, route).then(|| route.clone())?).ok()?;
+        for route in view.routes {
+            if !is_protected(Node::Route, &route) {
+                wire::append(&mut output, tag::host::ROUTES, &route);
+                continue;
+            }
+            let route = Route::decode(route).ok()?;
             let response = DirectResponseAction {
                 status: STATUS,
                 ..DirectResponseAction::default()
@@ -45,8 +58,9 @@ pub fn close_protected_routes(table: &XdsResource, filters: SlotFilters) -> Opti
                 action: Some(Action::DirectResponse(response)),
                 ..Route::default()
             };
-            Some(closed.encode_to_vec())
-        })
+            wire::append(&mut output, tag::host::ROUTES, &closed.encode_to_vec());
+        }
+        Some(output)
     })?;
     Some(XdsResource {
         version: XdsResourceVersion::from_body(&body),

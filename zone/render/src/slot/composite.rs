@@ -38,8 +38,13 @@ pub(super) const fn filter(
 
 /// Runs `filter` for every request.
 pub(super) fn always<M: Message + Name>(filter: &M) -> Any {
+    unconditional(execute(filter))
+}
+
+/// Takes `action` for every request.
+pub(super) fn unconditional(action: OnMatch) -> Any {
     per_route(Matcher {
-        on_no_match: Some(execute(filter).into()),
+        on_no_match: Some(action.into()),
         ..Matcher::default()
     })
 }
@@ -52,10 +57,7 @@ pub(super) fn always_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> Any 
         }),
         ..ExecuteFilterAction::default()
     };
-    per_route(Matcher {
-        on_no_match: Some(action(&execute).into()),
-        ..Matcher::default()
-    })
+    unconditional(action(&execute))
 }
 
 /// Runs `filter` for the requests that are not `exempt`.
@@ -66,13 +68,13 @@ pub(super) fn unless<M: Message + Name>(exempt: Predicate, filter: &M) -> Any {
     per_route(first_match([(others, execute(filter))]))
 }
 
-fn per_route(matcher: Matcher) -> Any {
+pub(super) fn per_route(matcher: Matcher) -> Any {
     wire::any(&CompositePerRoute {
         matcher: Some(matcher),
     })
 }
 
-fn execute<M: Message + Name>(filter: &M) -> OnMatch {
+pub(super) fn execute<M: Message + Name>(filter: &M) -> OnMatch {
     action(&ExecuteFilterAction {
         typed_config: Some(wire::extension("filter", filter)),
         ..ExecuteFilterAction::default()

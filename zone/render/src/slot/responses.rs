@@ -46,18 +46,7 @@ pub(super) const ERROR_PAGES: SlotFilter = composite::filter("error-pages", fals
 
 pub(super) const MAINTENANCE: SlotFilter = composite::filter("maintenance", false, |policies| {
     let maintenance = policies.error_pages.as_ref()?.maintenance.as_ref()?;
-    let abort = FaultAbort {
-        error_type: Some(ErrorType::HttpStatus(MAINTENANCE_STATUS.into())),
-        percentage: Some(FractionalPercent {
-            numerator: 100,
-            ..FractionalPercent::default()
-        }),
-        ..FaultAbort::default()
-    };
-    let fault = HttpFault {
-        abort: Some(abort),
-        ..HttpFault::default()
-    };
+    let fault = abort(MAINTENANCE_STATUS);
     if maintenance.except.is_empty() {
         return Some(composite::always(&fault));
     }
@@ -70,6 +59,22 @@ pub(super) const MAINTENANCE: SlotFilter = composite::filter("maintenance", fals
         &fault,
     ))
 });
+
+/// Builds a filter that answers every request with `status`.
+pub(super) fn abort(status: u16) -> HttpFault {
+    let abort = FaultAbort {
+        error_type: Some(ErrorType::HttpStatus(status.into())),
+        percentage: Some(FractionalPercent {
+            numerator: 100,
+            ..FractionalPercent::default()
+        }),
+        ..FaultAbort::default()
+    };
+    HttpFault {
+        abort: Some(abort),
+        ..HttpFault::default()
+    }
+}
 
 /// Only the route of a challenge has no rules on a host that has some, and they do it no harm.
 pub(super) const CORS: SlotFilter = SlotFilter {
@@ -131,7 +136,7 @@ fn compression(settings: &Compression, encoding: Encoding, is_preferred: bool) -
 }
 
 /// A page replaces all headers of the response, so only the clients that ask for its type get it.
-fn error_pages(policy: &ErrorPages) -> CustomResponse {
+pub(super) fn error_pages(policy: &ErrorPages) -> CustomResponse {
     let retry_after = policy
         .maintenance
         .as_ref()

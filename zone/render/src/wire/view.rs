@@ -80,6 +80,7 @@ pub(crate) enum Node {
     Table,
     Host,
     Route,
+    Metadata,
     Action,
     WeightedClusters,
     WeightedCluster,
@@ -95,7 +96,8 @@ pub(crate) enum Node {
 }
 
 /// Calls `visit` with the name and the encoded `Any` of each `typed_per_filter_config` in and below
-/// `message`, in any form of table.
+/// `message`, in any form of table. Also calls it, with no bytes, for each name in a route's metadata, by
+/// which the route selects a configuration of its host.
 pub(crate) fn visit_filter_configs(
     node: Node,
     message: &[u8],
@@ -123,6 +125,11 @@ pub(crate) fn visit_filter_configs(
             (Node::Table, tag::table::VIRTUAL_HOSTS) => Node::Host,
             (Node::Host, tag::host::ROUTES) | (Node::RouteList, tag::route_list::ROUTES) => {
                 Node::Route
+            }
+            (Node::Route, tag::route::METADATA) => Node::Metadata,
+            (Node::Metadata, tag::metadata::FILTER_METADATA) => {
+                visit(map_entry(content).0, &[]);
+                continue;
             }
             (Node::Route, tag::route::ROUTE) => Node::Action,
             (Node::Action, tag::route_action::WEIGHTED_CLUSTERS) => Node::WeightedClusters,
