@@ -43,8 +43,14 @@ impl EnvoyOptions {
         add(["--drain-time-s", &drain.to_string()]);
         add(["--drain-strategy", "immediate"]);
         add(["--log-level", &self.log_level]);
-        if let Some(levels) = &self.component_log_level {
-            add(["--component-log-level", levels]);
+        // Envoy's warning about a rejected resource quotes it with its keys. The zone logs the reason.
+        let mut levels = Vec::new();
+        if ["info", "warn", "warning"].contains(&self.log_level.as_str()) {
+            levels.push("config:error");
+        }
+        levels.extend(self.component_log_level.as_deref());
+        if !levels.is_empty() {
+            add(["--component-log-level", &levels.join(",")]);
         }
         // Older Envoy versions ignore CPU limits without `--cpuset-threads`, and newer ones warn
         // about that flag.
@@ -202,7 +208,7 @@ mod tests {
         assert_eq!(
             text(options),
             "--config-path /w/bootstrap.yaml --drain-time-s 30 --drain-strategy immediate --log-level warn \
-             --concurrency 2 --file-flush-interval-msec 250 --disable-hot-restart"
+             --component-log-level config:error --concurrency 2 --file-flush-interval-msec 250 --disable-hot-restart"
         );
     }
 
