@@ -8,43 +8,6 @@
 #
 # `history` must show the failure, or else the run fails.
 
-E12:
-  summary: A first patch that Envoy rejects takes every host down.
-  symptoms:
-    - {checks: [request-failed, never-served, failed-after-plan], when: [rejected-patch, got 404]}
-  consequences:
-    - {checks: [false-green], when: [rejected-patch, got 404, surface REST]}
-    # A valid first patch also changes the form of the tables, and can cost a request.
-    - {checks: [request-failed], when: [patch valid, got 404]}
-  history:
-    steps: [patch rejected, apply]
-
-E13:
-  summary: While Envoy rejects a patched table, a new restriction is not enforced.
-  symptoms:
-    - {checks: [not-enforced], when: [rejected-patch]}
-  consequences:
-    - {checks: [change-not-served, request-failed, never-served, failed-after-plan], when: [rejected-patch]}
-  history:
-    steps: [patch valid, apply, check, patch rejected, apply, protect shop checkout api-key, apply]
-
-S14:
-  summary: A route that Envoy rejects freezes the routes of other teams.
-  symptoms:
-    - {checks: [change-not-served, not-enforced], when: [rejected-regex], unless: [rejected-patch]}
-  consequences:
-    - {checks: [request-failed, never-served, failed-after-plan, false-red], when: [rejected-regex]}
-  history:
-    options: [wildcards]
-    steps: [set-match shop checkout rejected-regex, apply]
-
-N1:
-  summary: Envoy logs a route table that it rejects, with the API keys in it.
-  symptoms:
-    - {checks: [secret-logged], when: [in a rejected message, "*patch rejected"]}
-  history:
-    steps: [patch rejected, apply, recover]
-
 N4:
   summary: After a rotation of the control plane's CA, `torii run` no longer applies its files.
   symptoms:

@@ -5,6 +5,7 @@
 //! which those are, and `torii-pipeline` builds their configuration.
 
 mod candidate;
+pub(crate) mod containment;
 mod disconnected;
 mod handle;
 mod hostnames;
@@ -29,6 +30,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
+use torii_ads::ProxyStatusTable;
 use torii_index::{AffectedProxies, Index, PolicyUsage, ProxyId};
 use torii_kds::Checkpoint;
 use torii_pipeline::XdsInterner;
@@ -49,6 +51,8 @@ use crate::storage::replica;
 use crate::traffic::TrafficHealth;
 
 pub(crate) use candidate::Candidate;
+use containment::Containment;
+use containment::records::GatewayRecords;
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
 use recent_subsets::RecentSubsets;
@@ -89,6 +93,9 @@ pub(crate) struct Engine {
     snapshots: SnapshotCache,
     index: Index,
     groups: GroupRenderers,
+    containment: Containment,
+    /// What [`containment::records::save`] stores.
+    saved_records: watch::Sender<GatewayRecords>,
     /// The candidates of the running rollouts: at most one of the global, and one of the zone.
     staged: Vec<StagedVersion>,
     ingress_subsets: RecentSubsets,
@@ -130,6 +137,8 @@ impl Engine {
             snapshots,
             index: Index::new(zone),
             groups: GroupRenderers::default(),
+            containment: Containment::default(),
+            saved_records: watch::Sender::default(),
             staged: Vec::new(),
             ingress_subsets: RecentSubsets::default(),
             egress_subsets: RecentSubsets::default(),
@@ -175,17 +184,30 @@ impl Engine {
         self
     }
 
+    /// Returns the table in which the xDS server must report, so that the engine learns of NACKs.
+    pub(crate) fn status_table(&self) -> ProxyStatusTable {
+        self.containment.statuses.clone()
+    }
+
+    /// Returns the task that stores what Envoy has rejected.
+    pub(crate) fn record_writer(&self) -> impl Future<Output = ()> + use<> {
+        containment::records::save(self.store.clone(), self.saved_records.subscribe())
+    }
+
     /// Watches the store and renders affected proxies until the store stops or `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let view = self.store.view();
         let mut watch = self.store.watch(view.revision());
         self.index
             .set_host_addresses(resolver::stored_addresses(&view));
+        self.containment.records = GatewayRecords::load(&view);
         self.rebuild(&view).await;
         drop(view);
+        let mut statuses = self.containment.statuses.subscribe();
         let certificates = self.certificates.clone();
         loop {
             let subset_expiry = self.next_subset_expiry();
+            let search_expiry = self.containment.next_deadline();
             tokio::select! {
                 () = stop.cancelled() => return,
                 event = watch.next() => match event {
@@ -196,6 +218,10 @@ impl Engine {
                 Some(request) = self.requests.recv() => self.handle_requests(request).await,
                 Some(()) = OptionFuture::from(subset_expiry.map(sleep_until)) => {
                     self.expire_subsets().await;
+                }
+                Ok(()) = statuses.changed() => self.handle_feedback().await,
+                Some(()) = OptionFuture::from(search_expiry.map(sleep_until)) => {
+                    self.expire_searches().await;
                 }
                 due = certificates.due() => {
                     let affected = self.affected_by_renewal(due);
@@ -221,8 +247,13 @@ impl Engine {
             self.snapshots.reauthorize_untyped(&self.store.view());
         }
         let removed = batch.changes.iter().filter(|change| change.after.is_none());
-        for id in removed.filter_map(|change| ProxyId::from_key(&change.key)) {
-            self.disconnect_if_deleted(&id);
+        for change in removed {
+            if let Some(id) = ProxyId::from_key(&change.key) {
+                self.disconnect_if_deleted(&id);
+            } else if self.containment.records.remove(&change.key) {
+                self.saved_records
+                    .send_replace(self.containment.records.clone());
+            }
         }
         let keys = batch.changes.iter().map(|change| &change.key);
         for key in keys.clone() {
@@ -390,6 +421,7 @@ impl Engine {
             errors_cleared |= self.config_errors.remove(id);
             self.certificates.forget(id);
             self.policy_usage.remove(id);
+            self.containment.remove(id);
         }
         self.drop_egress_certificates(&removed);
         if errors_cleared {

@@ -240,6 +240,9 @@ impl GatewayApiStatus {
             if let Some(unapplied) = engine_status.unapplied_policies.get(id) {
                 proxies.health.unapplied.extend(unapplied.clone());
             }
+            for error in engine_status.withheld.get(id).into_iter().flatten() {
+                proxies.add_withheld(error);
+            }
             // On Kubernetes, clients connect to the Service and not to the pods.
             if state.deployments.is_none() {
                 proxies.add_address(address);

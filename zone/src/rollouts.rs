@@ -4,6 +4,7 @@
 mod attempt;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -257,11 +258,24 @@ impl RolloutRunner {
             .status_table
             .get(id)
             .filter(|own| own.connected)?;
-        let rejections = status.rejections.into_iter();
+        let mut rejections = BTreeMap::new();
+        for rejection in status.rejections {
+            rejections.insert(rejection.resource, rejection.message);
+        }
+        let engine = self.proxies.engine.status();
+        for detail in engine
+            .borrow()
+            .rejected_candidates
+            .get(id)
+            .into_iter()
+            .flatten()
+        {
+            rejections.insert(detail.clone(), detail.clone());
+        }
         Some(Replica {
             has_counters,
             is_pending: status.pending,
-            rejections: rejections.map(|own| (own.resource, own.message)).collect(),
+            rejections,
         })
     }
 

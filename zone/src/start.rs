@@ -339,7 +339,8 @@ impl Components {
         let engine = engine
             .with_advertised_services(advertised_services.clone())
             .with_tunnels(identity.tunnel.clone());
-        let status_table = ProxyStatusTable::new();
+        let status_table = engine.status_table();
+        tasks.spawn_loop("rejection records", engine.record_writer());
         let (disconnects, reconcile_status) =
             (DisconnectTracker::default(), ReconcileStatus::default());
         let deregistration = DeregistrationReconciler {

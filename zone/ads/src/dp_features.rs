@@ -70,6 +70,7 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
     DataplaneFeatures {
         log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
         dns: metadata.and_then(dns_mode),
+        envoy_version: Arc::default(),
         extra_listen_addresses: metadata.map(parse_extra_addresses).unwrap_or_default(),
         host_addresses: host_addresses(metadata),
         ipv6: metadata.and_then(|metadata| field(metadata, &["ipv6Enabled"]))

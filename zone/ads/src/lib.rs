@@ -29,7 +29,7 @@
 //! let mut snapshot = XdsSnapshot::new();
 //! snapshot.insert(TypeUrl::Cluster, XdsResource::new("backend", &Cluster::default()));
 //! let (revision, local_revision) = (Revision(7), Revision(3));
-//! let desired = DesiredConfig { revision, local_revision, snapshot: Arc::new(snapshot) };
+//! let desired = DesiredConfig { revision, local_revision, snapshot: Arc::new(snapshot), examination: None };
 //! let actions = session.handle(SessionEvent::Desired(Arc::new(desired)));
 //! let Some(SessionAction::Send(response)) = actions.first() else {
 //!     panic!("a new cluster is sent immediately");
@@ -59,8 +59,9 @@ mod subscription;
 pub use access_log_pipe::access_log_path;
 pub use dp_features::host_addresses;
 pub use message::{
-    Acknowledgement, AnsweredConfig, DesiredConfig, ProxyEvent, ProxyProgress, Rejection,
-    SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
+    Acknowledgement, AnsweredConfig, DesiredConfig, Examination, Feedback, ProxyEvent,
+    ProxyProgress, Rejection, SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
+    TrialOutcome,
 };
 pub use server::{Admission, AdsServer, FirstRequest, ProxyStream};
 pub use service::AdsService;

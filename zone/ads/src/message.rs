@@ -2,11 +2,13 @@
 //!
 //! These types are plain data.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use torii_core::Revision;
-use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
+use torii_render::trial::Trial;
+use torii_render::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 
 /// Configuration that a proxy should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,56 @@ pub struct DesiredConfig {
     pub local_revision: Revision,
     /// All xDS resources rendered for the proxy.
     pub snapshot: Arc<XdsSnapshot>,
+    /// `None` if the zone does not search for the causes of this proxy's NACKs.
+    pub examination: Option<Examination>,
+}
+
+impl DesiredConfig {
+    /// Returns the global and the local revision that Envoy has once it has accepted the snapshot.
+    pub(crate) fn rendered_revisions(&self) -> (Revision, Revision) {
+        let interim = self
+            .examination
+            .as_ref()
+            .and_then(|examination| examination.interim);
+        interim.unwrap_or((self.revision, self.local_revision))
+    }
+}
+
+/// The state of the zone's search for the causes of NACKs (decision 051). A NACK keeps the proxy pending
+/// until the zone has replaced its cause or found none, so that no other resource is blamed for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Examination {
+    /// Identifies this configuration in the [`Feedback`].
+    pub sequence: u64,
+    /// The versions for which no cause was found. Their NACKs are reported as the proxy's.
+    pub unexplained: BTreeSet<XdsResourceVersion>,
+    /// Set during a search, when the proxy is pending because the snapshot may lack the newest changes. It
+    /// has the global and the local revision that the snapshot was rendered from.
+    pub interim: Option<(Revision, Revision)>,
+    /// The trial whose resources the snapshot has.
+    pub trial: Option<Box<Trial>>,
+}
+
+/// What Envoy has answered, for the zone's search.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Feedback {
+    /// The [`Examination::sequence`] of the desired configuration.
+    pub sequence: u64,
+    /// The NACKed versions that the zone has yet to examine, by type and name.
+    pub unexamined: BTreeMap<(TypeUrl, Arc<str>), XdsResourceVersion>,
+    /// The answer to the trial, once there is one.
+    pub trial: Option<TrialOutcome>,
+    /// Whether Envoy has answered all listeners and route tables of an interim configuration.
+    pub has_answered_routes: bool,
+}
+
+/// Envoy's answer to a trial.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TrialOutcome {
+    /// An ACK.
+    Accepted,
+    /// A NACK, with its error detail.
+    Rejected(String),
 }
 
 /// A discovery request, normalized across delta and state-of-the-world xDS.
@@ -179,6 +231,8 @@ pub struct ProxyProgress {
     pub unresponsive: bool,
     /// What Envoy waits for, if it has been pending for too long without progress.
     pub stall_reason: Option<String>,
+    /// `None` without an [`Examination`].
+    pub feedback: Option<Box<Feedback>>,
 }
 
 /// A configuration to each of whose resources Envoy has responded.

@@ -144,6 +144,7 @@ mod tests {
         let (mut session, mut times) = (Session::new(XdsVariant::Delta), StageTimes::default());
         for _ in 0..2 {
             let desired = DesiredConfig {
+                examination: None,
                 revision: Revision(7),
                 local_revision: Revision::ZERO,
                 snapshot: Arc::new(XdsSnapshot::new()),

@@ -49,7 +49,10 @@ pub struct FirstRequest {
 impl FirstRequest {
     /// Returns the features that the client's data plane agent advertises.
     pub fn dataplane_features(&self) -> DataplaneFeatures {
-        dp_features::from_metadata(&self.node_id, self.metadata.as_ref())
+        DataplaneFeatures {
+            envoy_version: self.envoy_version.as_str().into(),
+            ..dp_features::from_metadata(&self.node_id, self.metadata.as_ref())
+        }
     }
 }
 

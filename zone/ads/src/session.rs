@@ -10,6 +10,7 @@
 //! - [`slots`] orders the filters of edge policies and the routes that need them.
 //! - [`removal`] decides when resources can be removed.
 //! - [`ack`] handles ACKs and NACKs.
+//! - [`examination`] tells the zone what it needs to find the cause of a NACK.
 //! - [`progress`] tracks which revision the proxy has.
 //! - [`stall`] limits how long a proxy can be pending.
 //! - [`timers`] handles ACK timeouts and retries.
@@ -18,6 +19,7 @@
 
 mod ack;
 mod error_detail;
+mod examination;
 mod new_listeners;
 mod path_tables;
 mod pending;
@@ -31,11 +33,11 @@ mod timers;
 mod type_state;
 mod warming;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use torii_render::{TypeUrl, XdsSnapshot};
+use torii_render::{TypeUrl, XdsResourceVersion, XdsSnapshot};
 
 use crate::message::{
     AnsweredConfig, DesiredConfig, ProxyProgress, SessionAction, SessionEvent, SessionRequest,
@@ -78,11 +80,15 @@ pub struct Session {
     pending_removals: PendingRemovals,
     /// The indexes of large hosts that stay unsent while Envoy rejects one of their tables.
     held_indexes: BTreeSet<Arc<str>>,
+    /// See [`Feedback::unexamined`](crate::Feedback::unexamined).
+    unexamined: BTreeMap<(TypeUrl, Arc<str>), XdsResourceVersion>,
     tracker: ProgressTracker,
     timers: SessionTimers,
     stall: StallState,
     last_nonce: u64,
     progress: ProxyProgress,
+    /// Whether Envoy has responded to the whole desired snapshot.
+    is_answered: bool,
     subscription_limit_exceeded: bool,
     /// Whether Envoy has listeners from an earlier stream, which state of the world does not report.
     has_unreported_listeners: bool,
@@ -107,11 +113,13 @@ impl Session {
             dns_barrier: DnsTableBarrier::default(),
             pending_removals: PendingRemovals::default(),
             held_indexes: BTreeSet::new(),
+            unexamined: BTreeMap::new(),
             tracker: ProgressTracker::default(),
             timers: SessionTimers::default(),
             stall: StallState::default(),
             last_nonce: 0,
             progress: ProxyProgress::default(),
+            is_answered: false,
             subscription_limit_exceeded: false,
             has_unreported_listeners: false,
             may_have_scopes: false,
@@ -139,6 +147,7 @@ impl Session {
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }
         self.update_slots();
+        self.update_unexamined();
         self.flush(&mut out);
         self.set_timers(&mut out);
         self.report_progress(&mut out);
@@ -153,10 +162,13 @@ impl Session {
     /// Returns the desired configuration's revision and rejections if Envoy has ACKed or NACKed each
     /// of its resources.
     pub(crate) fn answered(&self) -> Option<AnsweredConfig> {
-        let desired = self.desired.as_ref().filter(|_| !self.progress.pending)?;
+        if !self.is_answered {
+            return None;
+        }
+        let desired = self.desired.as_ref()?;
         let rejections = self.progress.rejections.iter();
         Some(AnsweredConfig {
-            local_revision: desired.local_revision,
+            local_revision: desired.rendered_revisions().1,
             rejected: rejections
                 .map(|sent| (sent.type_url, sent.resource.clone()))
                 .collect(),

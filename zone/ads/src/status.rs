@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use torii_core::Revision;
 use torii_ir::ProxyId;
 
-use crate::message::{AnsweredConfig, ProxyEvent, ProxyProgress, Rejection};
+use crate::message::{AnsweredConfig, Feedback, ProxyEvent, ProxyProgress, Rejection};
 
 /// Connection state and sync progress of a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +42,8 @@ pub struct ProxyStatus {
     pub unresponsive: bool,
     /// What Envoy waits for, if it has been pending for too long without progress.
     pub stall_reason: Option<String>,
+    /// Envoy's answers for the search for the causes of NACKs.
+    pub feedback: Option<Box<Feedback>>,
     /// Why the proxy has no stream. `None` while it is connected.
     pub disconnect_reason: Option<DisconnectReason>,
     /// Responses on the stream, as of the last change of the other fields.
@@ -340,6 +342,7 @@ impl ProxyReporter {
             status.warming_cluster = progress.warming_cluster;
             status.unresponsive = progress.unresponsive;
             status.stall_reason = progress.stall_reason;
+            status.feedback = progress.feedback;
         });
     }
 

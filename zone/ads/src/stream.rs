@@ -279,6 +279,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
                         error: Some(error),
                         ..
                     } = &event
+                        && !state.session.has_trial()
                     {
                         crate::metrics::record_nack(*type_url);
                         tracing::warn!(node = %self.node_id, %type_url, error = %untrusted_message(error), "proxy rejected a response");

@@ -101,6 +101,7 @@ impl Fixture {
         let mut snapshot = XdsSnapshot::new();
         snapshot.insert(TypeUrl::Cluster, resource);
         let desired = Some(Arc::new(DesiredConfig {
+            examination: None,
             revision: Revision(5),
             local_revision: Revision::ZERO,
             snapshot: Arc::new(snapshot),

@@ -14,6 +14,8 @@ pub enum Category {
     NoEffect,
     /// An edge policy has no effect on a listener or route that it targets.
     NotApplied,
+    /// Envoy rejects a part of a resource, which is therefore withheld.
+    Rejected,
     /// A backend has no ready endpoint.
     Endpoints,
     /// A TCP listener has no route.

@@ -3,7 +3,7 @@
 //! A value is an Envoy message in YAML, which only the renderer parses. Values are not serialized,
 //! because they can contain private keys.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use torii_core::tags::Tags;
 
@@ -46,7 +46,7 @@ pub struct Patch {
 }
 
 /// What a patch changes, and how. An empty name matches every name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PatchTarget {
     /// Adds or replaces an xDS resource, whose type is in the value's `@type` field.
@@ -95,7 +95,8 @@ pub enum PatchTarget {
 }
 
 /// Selects xDS resources. An empty field matches every resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ResourceSelector {
     /// What generated the resource, such as `gateway` (policies §4.5).
     #[serde(skip_serializing_if = "is_default")]
@@ -109,7 +110,7 @@ pub struct ResourceSelector {
 }
 
 /// A change to clusters, listeners or virtual hosts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ResourceOperation {
     /// Adds the value.
@@ -121,7 +122,7 @@ pub enum ResourceOperation {
 }
 
 /// A change to a list of filters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FilterOperation {
     /// Adds the value as the first filter.

@@ -3,7 +3,8 @@
 
 mod per_proxy;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
@@ -15,6 +16,8 @@ use torii_translate::{Translation, Translator};
 use torii_render::GatewayRenderer;
 use torii_render::ecds::RateLimitFilters;
 use torii_render::{Rendered, XdsSnapshot};
+
+use crate::containment::{Fingerprint, Rejections, Withholder};
 
 pub use per_proxy::{PerProxyInput, PerProxyRenderer, TableForms};
 
@@ -29,6 +32,38 @@ pub struct SharedResources {
     rate_limits: Arc<RateLimitFilters>,
     /// The clusters that depend on the trust store of each proxy's host.
     system_verified_clusters: Clusters,
+    /// What was known to be rejected, and the parts of that which the group has.
+    rejections: Option<Arc<Rejections>>,
+    withheld: BTreeMap<Fingerprint, String>,
+}
+
+impl SharedResources {
+    /// Returns the view that was rendered.
+    pub fn view(&self) -> &Arc<GatewayGroupView> {
+        &self.view
+    }
+
+    /// Returns the IR that was rendered, in which rejected parts are replaced.
+    pub fn gateway(&self) -> &ir::Gateway {
+        &self.translation.gateway
+    }
+
+    /// Returns the replaced parts, each as its resource followed by Envoy's error.
+    pub fn withheld(&self) -> &BTreeMap<Fingerprint, String> {
+        &self.withheld
+    }
+
+    pub(crate) fn rejections(&self) -> Arc<Rejections> {
+        self.rejections.clone().unwrap_or_default()
+    }
+}
+
+/// The caches for the proxies of a group that reject the same parts.
+#[derive(Clone, Debug)]
+struct Variant {
+    rejections: Weak<Rejections>,
+    withholder: Withholder,
+    renderer: GatewayRenderer,
 }
 
 type Clusters = OrdMap<Arc<str>, Arc<ir::Cluster>>;
@@ -40,6 +75,7 @@ pub struct GroupRenderer {
     translator: Translator,
     renderer: GatewayRenderer,
     last: Option<Arc<SharedResources>>,
+    variants: Vec<Variant>,
 }
 
 impl GroupRenderer {
@@ -86,8 +122,54 @@ impl GroupRenderer {
             snapshot: self.renderer.render(&translation.gateway),
             translation,
             rate_limits,
+            rejections: None,
+            withheld: BTreeMap::new(),
         };
         self.last.insert(Arc::new(shared)).clone()
+    }
+
+    /// Like [`Self::render`], but replaces the parts in `rejections` and reports an error for each. It is
+    /// incremental between calls with the same `Arc`.
+    pub fn render_without(
+        &mut self,
+        view: &Arc<GatewayGroupView>,
+        rejections: Option<&Arc<Rejections>>,
+    ) -> Arc<SharedResources> {
+        let complete = self.render(view);
+        self.variants
+            .retain(|variant| variant.rejections.strong_count() > 0);
+        let Some(rejections) = rejections else {
+            return complete;
+        };
+        let key = Arc::downgrade(rejections);
+        let known = self
+            .variants
+            .iter()
+            .position(|variant| variant.rejections.ptr_eq(&key));
+        let mut variant = match known {
+            Some(index) => self.variants.swap_remove(index),
+            None => Variant {
+                rejections: key,
+                withholder: Withholder::default(),
+                renderer: self.renderer.clone(),
+            },
+        };
+        let mut translation = complete.translation.clone();
+        let withheld = variant
+            .withholder
+            .apply(&mut translation.gateway, rejections);
+        translation.errors.extend(withheld.errors);
+        let snapshot = variant.renderer.render(&translation.gateway);
+        self.variants.push(variant);
+        Arc::new(SharedResources {
+            view: view.clone(),
+            translation,
+            snapshot,
+            rate_limits: complete.rate_limits.clone(),
+            system_verified_clusters: complete.system_verified_clusters.clone(),
+            rejections: Some(rejections.clone()),
+            withheld: withheld.parts,
+        })
     }
 
     /// Returns those of `clusters` that need a trust store, looking only at the changed ones.

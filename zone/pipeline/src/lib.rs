@@ -7,6 +7,7 @@
 //! Pure: no I/O, clock, randomness or unordered maps, so the same input always produces the same
 //! bytes.
 
+pub mod containment;
 mod gateway;
 mod interner;
 mod json;

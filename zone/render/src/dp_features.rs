@@ -37,6 +37,8 @@ pub struct DataplaneFeatures {
     pub telemetry: AgentTelemetry,
     /// Which listeners of a sidecar, ingress or egress set `SO_REUSEPORT`.
     pub port_reuse: PortReuse,
+    /// The version of Envoy, on which it depends what is rejected. Empty if not reported.
+    pub envoy_version: Arc<str>,
 }
 
 /// The listeners that set `SO_REUSEPORT`. Envoy rejects an update that changes the option, so

@@ -1,5 +1,4 @@
-//! Strips logging and tracing from an xDS resource, as a fallback when Envoy rejects the full
-//! resource.
+//! What Envoy gets in place of a resource that it rejects, if no part of it is found to be the cause.
 
 use bytes::Bytes;
 use prost::{Message, Name};
@@ -9,6 +8,7 @@ use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
+use torii_proto::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType as HttpConfigType;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpConnectionManager, HttpFilter,
@@ -16,6 +16,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
+use crate::gateway::route::catch_all_route;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
 use crate::wire;
 
@@ -87,6 +88,28 @@ pub fn for_error_detail(listener: &XdsResource) -> Option<XdsResource> {
         body,
         ..listener.clone()
     })
+}
+
+/// Returns a route table that has only the domains of `table`, and answers 500 for them.
+pub fn close_all_hosts(table: &XdsResource) -> Option<XdsResource> {
+    let original = RouteConfiguration::decode(&*table.body).ok()?;
+    let mut closed = RouteConfiguration {
+        name: original.name,
+        ignore_port_in_host_matching: true,
+        ..RouteConfiguration::default()
+    };
+    for host in original.virtual_hosts {
+        closed.virtual_hosts.push(VirtualHost {
+            name: host.name,
+            domains: host.domains,
+            // It keeps a scoped listener from trying the table of the wildcards.
+            metadata: host.metadata,
+            routes: vec![catch_all_route("not-enforced", 500, None)],
+            ..VirtualHost::default()
+        });
+    }
+    let body = descriptor::canonical(TypeUrl::Route.as_str(), &closed.encode_to_vec()).ok()?;
+    Some(XdsResource::from_body(&table.name, body.into()))
 }
 
 fn strip_listener(body: &Bytes) -> Option<Vec<u8>> {

@@ -32,6 +32,7 @@ pub mod slot;
 pub mod stats;
 pub mod tls;
 pub mod traffic_log;
+pub mod trial;
 pub mod unsent;
 mod warming;
 pub mod wire;
@@ -42,7 +43,7 @@ pub use dp_features::{
     DEFAULT_SYSTEM_CA, DNS_TABLE_ROUTE_CONFIG, DataplaneFeatures, DnsMode, PortReuse,
 };
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
-pub use fallback::{for_error_detail, without_logs};
+pub use fallback::{close_all_hosts, for_error_detail, without_logs};
 pub use gateway::{GatewayRenderer, render_listeners};
 pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersion, XdsSnapshot};
 pub use route_tree::RouteTrees;

@@ -78,6 +78,13 @@ impl ProxyQueryHandler {
             .map(|problem| format!("proxy {proxy}: {}", problem.reason));
         let endpoint_health = self.endpoint_health.clone();
         let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
+        let withheld = self
+            .engine
+            .status()
+            .borrow()
+            .withheld
+            .get(&view.proxy.id)
+            .cloned();
         run_explain(move || {
             let id = &view.proxy.id;
             let (status, rendered) = (statuses.get(id).unwrap_or_default(), render_gateway(&view));
@@ -85,7 +92,12 @@ impl ProxyQueryHandler {
             let observed = Observations {
                 now: Some(clock::now().as_second()),
                 proxy_failure: proxy_failure(id, &status).or(missing_reports),
-                diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
+                diagnostics: [
+                    rendered.errors,
+                    rendered.notes,
+                    withheld.unwrap_or_default(),
+                ]
+                .concat(),
                 rejections: status
                     .rejections
                     .into_iter()

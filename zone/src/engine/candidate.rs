@@ -6,6 +6,7 @@ use torii_pipeline::{PerProxyInput, PerProxyRenderer};
 use torii_render::Rendered;
 use torii_store::Batch;
 
+use super::containment::records::GatewayRecords;
 use super::last_known_good;
 use super::render::{GatewayJob, GroupRenderers};
 
@@ -41,6 +42,8 @@ impl Candidate {
             proxy_input: input,
             group_view: view.group.clone(),
             renderer: std::mem::take(renderer),
+            envoy_version: "".into(),
+            records: GatewayRecords::default(),
         };
         let mut rendered = Rendered::default();
         for result in self.groups.render_inline(vec![job]) {

@@ -169,6 +169,9 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
 /// The cause by proxy and policy.
 pub(crate) type UnappliedPolicies = BTreeMap<ProxyId, BTreeMap<ResourceKey, String>>;
 
+/// The errors about what each proxy's Envoy rejects.
+pub(crate) type WithheldParts = BTreeMap<ProxyId, Vec<Diagnostic>>;
+
 /// Rendering errors, deduplicated across the proxies that they affect.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigErrors {
@@ -206,6 +209,7 @@ impl ErrorKey {
             Category::Configuration if is_mtls => ProblemCode::InvalidMtls,
             Category::Configuration => ProblemCode::InvalidConfiguration,
             Category::NotApplied => ProblemCode::PolicyNotApplied,
+            Category::Rejected => ProblemCode::ConfigurationRejected,
             Category::NoEffect => ProblemCode::NoMatchingListener,
             Category::Endpoints => ProblemCode::NoEndpoints,
             Category::NoRoutes => ProblemCode::ListenerWithoutRoutes,
@@ -267,6 +271,20 @@ impl ConfigErrors {
                     let own = all.entry(id.clone()).or_default();
                     own.insert(error.resource.clone(), error.reason.clone());
                 }
+            }
+        }
+        all
+    }
+
+    /// Returns the errors about what Envoy rejects.
+    pub(crate) fn withheld(&self) -> WithheldParts {
+        let mut all = WithheldParts::new();
+        for (id, errors) in &self.by_proxy {
+            for error in errors
+                .iter()
+                .filter(|error| error.category == Category::Rejected)
+            {
+                all.entry(id.clone()).or_default().push(error.clone());
             }
         }
         all

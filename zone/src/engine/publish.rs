@@ -99,6 +99,8 @@ impl Engine {
                         },
                         group_view: view.group,
                         renderer: input.renderer,
+                        envoy_version: input.features.envoy_version,
+                        records: self.containment.records.clone(),
                     });
             } else if let Some(view) = self.index.sidecar(&id) {
                 let Some(input) = self.snapshots.take_render_input(&id) else {
@@ -139,19 +141,33 @@ impl Engine {
         results
     }
 
-    fn publish(&self, results: Vec<RenderedProxy>, revision: Revision, local_revision: Revision) {
+    fn publish(
+        &mut self,
+        results: Vec<RenderedProxy>,
+        revision: Revision,
+        local_revision: Revision,
+    ) {
         for RenderedProxy {
             id,
             rendered,
             renderer,
-            ..
+            gateway,
         } in results
         {
-            let desired = DesiredConfig {
+            let mut desired = DesiredConfig {
                 revision,
                 local_revision,
                 snapshot: Arc::new(rendered.resources),
+                examination: None,
             };
+            if let Some(inputs) = gateway {
+                let rejections = self.candidate_rejections(&id, &inputs);
+                self.set_candidate_rejections(&id, rejections);
+                let is_first = self.snapshots.desired(&id).is_none();
+                desired = self.containment.on_render(&id, inputs, desired, is_first);
+            } else {
+                self.containment.remove(&id);
+            }
             self.snapshots.publish(&id, desired, renderer);
         }
     }

@@ -6,9 +6,13 @@ use std::sync::Arc;
 
 use torii_index::{GatewayGroupView, ProxyId, SidecarView};
 use torii_ir::SecretString;
-use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, TableForms, XdsInterner};
+use torii_pipeline::containment::Rejections;
+use torii_pipeline::{
+    GroupRenderer, PerProxyInput, PerProxyRenderer, SharedResources, TableForms, XdsInterner,
+};
 use torii_render::{DataplaneFeatures, ProxyIdentity, Rendered};
 
+use super::containment::records::GatewayRecords;
 use crate::metrics;
 
 /// Maximum number of gateways rendered on the engine task. Larger batches use the blocking pool.
@@ -46,6 +50,17 @@ pub(super) struct GatewayJob {
     pub(super) proxy_input: PerProxyInput,
     pub(super) group_view: Arc<GatewayGroupView>,
     pub(super) renderer: PerProxyRenderer,
+    pub(super) envoy_version: Arc<str>,
+    /// Has the parts to replace for that version.
+    pub(super) records: GatewayRecords,
+}
+
+/// What a builtin gateway was rendered from.
+#[derive(Clone, Debug)]
+pub(super) struct GatewayInputs {
+    pub(super) shared: Arc<SharedResources>,
+    pub(super) proxy: PerProxyInput,
+    pub(super) envoy_version: Arc<str>,
 }
 
 /// A sidecar to render.
@@ -63,6 +78,8 @@ pub(super) struct SidecarJob {
 pub(super) struct RenderedProxy {
     pub(super) id: ProxyId,
     pub(super) rendered: Rendered,
+    /// `None` for other proxies than builtin gateways.
+    pub(super) gateway: Option<GatewayInputs>,
     pub(super) renderer: PerProxyRenderer,
 }
 
@@ -71,7 +88,7 @@ struct GroupJob {
     key: GroupKey,
     state: GroupState,
     group_view: Arc<GatewayGroupView>,
-    members: Vec<(PerProxyInput, PerProxyRenderer)>,
+    members: Vec<GatewayJob>,
 }
 
 impl GroupRenderers {
@@ -98,11 +115,19 @@ impl GroupRenderers {
     /// Renders only what the members of a group share.
     pub(super) fn render_shared(&mut self, view: &Arc<GatewayGroupView>) {
         if self.current_gateway(view).is_none() {
-            let key = (view.upstreams.mesh.name.clone(), view.name.clone());
-            Arc::make_mut(self.groups.entry(key).or_default())
-                .renderer
-                .render(view);
+            self.render_without(view, None);
         }
+    }
+
+    /// Returns what the members of a group share that have these rejections.
+    pub(super) fn render_without(
+        &mut self,
+        view: &Arc<GatewayGroupView>,
+        rejections: Option<&Arc<Rejections>>,
+    ) -> Arc<SharedResources> {
+        let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+        let state = Arc::make_mut(self.groups.entry(key).or_default());
+        state.renderer.render_without(view, rejections)
     }
 
     fn keep_states(
@@ -153,10 +178,10 @@ impl GroupRenderers {
             let group = by_group.entry(key).or_insert_with_key(|key| GroupJob {
                 key: key.clone(),
                 state: Arc::unwrap_or_clone(self.groups.remove(key).unwrap_or_default()),
-                group_view: job.group_view,
+                group_view: job.group_view.clone(),
                 members: Vec::new(),
             });
-            group.members.push((job.proxy_input, job.renderer));
+            group.members.push(job);
         }
         by_group.into_values().collect()
     }
@@ -164,19 +189,32 @@ impl GroupRenderers {
 
 impl GroupJob {
     fn run(mut self) -> (GroupKey, GroupState, Vec<RenderedProxy>) {
-        let shared = self.state.renderer.render(&self.group_view);
-        let members = self.members.into_iter();
-        let forms = &mut self.state.forms;
-        let proxies = members.map(|(proxy_input, mut renderer)| {
-            let mut rendered = renderer.render(&shared, &proxy_input);
-            rendered.resources = renderer.encode(&shared, &rendered.resources, forms);
-            RenderedProxy {
+        let group = &mut self.state.renderer;
+        let complete = group.render(&self.group_view);
+        let mut by_version = BTreeMap::new();
+        let mut proxies = Vec::with_capacity(self.members.len());
+        for mut job in self.members {
+            let shared = by_version
+                .entry(job.envoy_version.clone())
+                .or_insert_with(|| {
+                    let rejections = job.records.get(&complete, &job.envoy_version);
+                    group.render_without(&self.group_view, rejections)
+                });
+            let mut rendered = job.renderer.render(shared, &job.proxy_input);
+            rendered.resources =
+                job.renderer
+                    .encode(shared, &rendered.resources, &mut self.state.forms);
+            proxies.push(RenderedProxy {
+                id: job.proxy_input.proxy.id.clone(),
                 rendered,
-                id: proxy_input.proxy.id.clone(),
-                renderer,
-            }
-        });
-        let proxies = proxies.collect();
+                renderer: job.renderer,
+                gateway: Some(GatewayInputs {
+                    shared: shared.clone(),
+                    proxy: job.proxy_input,
+                    envoy_version: job.envoy_version,
+                }),
+            });
+        }
         (self.key, self.state, proxies)
     }
 }
@@ -211,6 +249,7 @@ impl SidecarJob {
         } = self;
         RenderedProxy {
             id: view.proxy.id.clone(),
+            gateway: None,
             rendered: renderer
                 .sidecar()
                 .with_interner(interner)

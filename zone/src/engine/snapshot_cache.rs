@@ -358,6 +358,19 @@ impl SnapshotCache {
         }
     }
 
+    /// Replaces a published snapshot. A stream that has none yet must get one that was rendered for it.
+    pub(crate) fn replace(&self, id: &ProxyId, desired: DesiredConfig) {
+        if let Some(entry) = self.lock().entries.get(id) {
+            entry.desired.send_if_modified(|published| {
+                let Some(published) = published else {
+                    return false;
+                };
+                *published = Arc::new(desired);
+                true
+            });
+        }
+    }
+
     /// Marks proxies as changed for the inventory.
     pub(crate) fn mark_changed<'a>(&self, ids: impl IntoIterator<Item = &'a ProxyId>) {
         self.lock().changed.extend(ids.into_iter().cloned());

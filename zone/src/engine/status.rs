@@ -11,7 +11,7 @@ use torii_store::{Batch, View};
 
 use super::Engine;
 use super::render::RenderedProxy;
-use crate::engine::problems::{ProblemSources, UnappliedPolicies};
+use crate::engine::problems::{ProblemSources, UnappliedPolicies, WithheldParts};
 use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::{DegradedService, degraded_services, failing_backends};
 use crate::metrics;
@@ -28,6 +28,10 @@ pub(crate) struct EngineStatus {
     pub(crate) problems: Vec<Problem>,
     /// The edge policies that have no effect on some listener or route.
     pub(crate) unapplied_policies: UnappliedPolicies,
+    /// What is not served because Envoy rejects it.
+    pub(crate) withheld: WithheldParts,
+    /// For each canary, what Envoy rejects of its candidate but not of the stable version.
+    pub(crate) rejected_candidates: BTreeMap<ProxyId, Vec<String>>,
     /// What each policy changes. It remains the same `Arc` until a count changes.
     pub(crate) policy_effects: Arc<PolicyEffects>,
     /// The drain and the health of hostnames. It remains the same `Arc` until they change.
@@ -59,6 +63,19 @@ impl Engine {
             changed
         });
         errors_changed
+    }
+
+    pub(super) fn set_candidate_rejections(&self, id: &ProxyId, rejections: Vec<String>) {
+        self.status.send_if_modified(|status| {
+            let known = status.rejected_candidates.get(id);
+            if known.map_or(&[][..], Vec::as_slice) == rejections {
+                return false;
+            }
+            let all = &mut Arc::make_mut(status).rejected_candidates;
+            all.insert(id.clone(), rejections);
+            all.retain(|id, rejections| !rejections.is_empty() && self.snapshots.is_connected(id));
+            true
+        });
     }
 
     /// Marks the new hostnames of gateways and egresses as unverified. Sidecars are too many to
@@ -132,11 +149,15 @@ impl Engine {
         );
         let problems = self.problems.list(&self.config_errors);
         let unapplied = self.config_errors.unapplied_policies();
+        let withheld = self.config_errors.withheld();
         self.status.send_if_modified(|status| {
-            let changed = status.problems != problems || status.unapplied_policies != unapplied;
+            let changed = status.problems != problems
+                || status.unapplied_policies != unapplied
+                || status.withheld != withheld;
             if changed {
                 let status = Arc::make_mut(status);
                 (status.problems, status.unapplied_policies) = (problems, unapplied);
+                status.withheld = withheld;
             }
             changed
         });

@@ -59,6 +59,7 @@ impl Engine {
             reuse_zone_proxy_port(&proxy, &mut rendered.resources);
         }
         Some(RenderedProxy {
+            gateway: None,
             id: id.clone(),
             rendered,
             renderer: PerProxyRenderer::default(),

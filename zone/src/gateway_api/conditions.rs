@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_ads::ProxyStatus;
 use torii_api_types::gateway_api::{CONFIGURED, GatewayDeployment, reason, unknown};
 use torii_index::ProxyId;
+use torii_ir::Diagnostic;
 use torii_ir::name::SLOT_PREFIX;
 use torii_render::TypeUrl;
 use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED};
@@ -59,6 +60,8 @@ pub(super) struct ProxyHealth {
     /// The resources that an Envoy rejected in the last configuration that it responded to. One that
     /// is not in `rejections` has changed since, and has no response yet.
     missing: BTreeSet<(TypeUrl, String)>,
+    /// The errors about the parts that are replaced because Envoy rejects them, by object and field.
+    withheld: BTreeMap<ResourceKey, BTreeMap<String, String>>,
     /// Why the Kubernetes cluster runs no proxy.
     deployment_problem: String,
     /// Why edge policies have no effect on some listener or route.
@@ -102,10 +105,43 @@ impl GatewayProxies {
                 .rejections
                 .entry((rejection.type_url, resource.clone()));
             entry.or_insert_with(|| {
+                // A table, and the error about it, can be of another team than the reader of a condition.
+                if matches!(rejection.type_url, TypeUrl::Route | TypeUrl::Secret) {
+                    return format!(
+                        "Envoy of {id} rejected configuration that this object may share with others; the Gateway's owner sees why in `torii status`"
+                    );
+                }
                 let detail: String = rejection.message.chars().take(MAX_MESSAGE_CHARS).collect();
                 format!("Envoy of {id} rejected {resource}: {}", detail.trim())
             });
         }
+    }
+
+    /// Adds the error about a part that an Envoy rejects.
+    pub(super) fn add_withheld(&mut self, error: &Diagnostic) {
+        let fields = self
+            .health
+            .withheld
+            .entry(error.resource.clone())
+            .or_default();
+        fields.insert(error.field.clone(), error.reason.clone());
+    }
+
+    /// Returns a false condition of this type if Envoy rejects a part of an object whose path starts with
+    /// `field`.
+    pub(super) fn withheld(
+        &self,
+        r#type: &str,
+        key: &ResourceKey,
+        field: &str,
+    ) -> Option<ApiCondition> {
+        let fields = self.health.withheld.get(key)?;
+        let (field, cause) = fields.iter().find(|(path, _)| path.starts_with(field))?;
+        let message: String = format!("{field}: {cause}")
+            .chars()
+            .take(MAX_MESSAGE_CHARS)
+            .collect();
+        Some(ApiCondition::new(r#type, false, reason::REJECTED, message))
     }
 
     /// Adds a proxy that has not connected since the zone started, and may yet do so.

@@ -268,6 +268,7 @@ impl StatusTracker {
                 let section = parent.parent_ref.section_name.as_deref();
                 let resolved = gateways.get(&gateway).map(Arc::as_ref);
                 self.unusable_listener(key, id, parent, resolved)
+                    .or_else(|| proxies_of(&gateway).withheld(CONFIGURED, key, ""))
                     .or_else(|| {
                         let delivery = delivery(&gateway, section);
                         let closed = delivery.closing_rejection.filter(|_| {
@@ -295,7 +296,11 @@ impl StatusTracker {
                 for ancestor in &mut status.parents {
                     let programmed = match accepting_gateway(ancestor) {
                         Some(gateway) => {
-                            let enforced = delivery(&gateway, None).enforced(&gateway, since);
+                            let enforced = proxies_of(&gateway)
+                                .withheld(PROGRAMMED, key, "")
+                                .unwrap_or_else(|| {
+                                    delivery(&gateway, None).enforced(&gateway, since)
+                                });
                             let unapplied = proxies_of(&gateway).health.unapplied.get(&**key);
                             match unapplied.filter(|_| enforced.holds()) {
                                 Some(cause) => edge::not_applied(object.can_be_overridden, cause),
@@ -317,8 +322,15 @@ impl StatusTracker {
                         });
                         listener.conditions.extend(outdated);
                     }
-                    let programmed =
-                        delivery(gateway, Some(&listener.name)).programmed(gateway, since);
+                    let programmed = withheld_listener(
+                        proxies_of(gateway),
+                        gateways.get(gateway),
+                        key,
+                        &listener.name,
+                    )
+                    .unwrap_or_else(|| {
+                        delivery(gateway, Some(&listener.name)).programmed(gateway, since)
+                    });
                     add_if_missing(&mut listener.conditions, programmed);
                 }
                 let proxies = delivery(gateway, None);
@@ -413,6 +425,20 @@ impl StatusTracker {
             rejected.name
         )))
     }
+}
+
+/// Returns `Programmed` for the listener `name` of a Gateway or ListenerSet, if Envoy rejects it.
+fn withheld_listener(
+    proxies: &GatewayProxies,
+    gateway: Option<&Arc<ResolvedGateway>>,
+    key: &ResourceKey,
+    name: &str,
+) -> Option<ApiCondition> {
+    proxies.withheld(PROGRAMMED, key, "")?;
+    let mut listeners = gateway?.listeners.iter();
+    let listener = listeners
+        .find(|listener| *listener.name == *name && listener.source.resource.key() == *key)?;
+    proxies.withheld(PROGRAMMED, key, &listener.source.field)
 }
 
 fn route_ref(key: &ResourceKey) -> Option<ResourceRef> {

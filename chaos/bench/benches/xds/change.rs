@@ -82,6 +82,7 @@ impl Zone {
         let rendered = self.proxy.render(&shared, &PerProxyInput::new(view.proxy));
         self.revision += 1;
         self.desired.send_replace(Some(Arc::new(DesiredConfig {
+            examination: None,
             revision: Revision(self.revision),
             local_revision: Revision::ZERO,
             snapshot: Arc::new(rendered.resources),

@@ -30,8 +30,8 @@ pub(super) async fn envoy_nack_is_reported_and_gateway_keeps_serving(fixture: &P
     assert!(error.contains("MaxRequestHeadersKb"), "{error}");
     assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
     assert!(
-        clusters(fixture).await.contains("extra::"),
-        "the other modification must still apply"
+        error.contains("ProxyTemplate") && error.contains("it has no effect"),
+        "{error}"
     );
     fixture
         .wait_for_status_line(&["rejected", "MaxRequestHeadersKb"])

@@ -12,7 +12,7 @@ use torii_testing::serve_http;
 use super::{wait_for_log, wait_for_output};
 use crate::{DEADLINE, wait_for_change_header, with_mesh_gateway};
 
-/// A filter that Envoy rejects, because its script has a syntax error.
+/// A socket option that does not exist. The zone cannot withhold it, because its trials have no socket.
 const INVALID_PATCH: &str = "\
 type: ProxyTemplate
 mesh: default
@@ -21,13 +21,9 @@ selectors: [{match: {kuma.io/service: edge-gateway}}]
 conf:
   imports: [gateway-proxy]
   modifications:
-    - httpFilter:
-        operation: addFirst
-        value: |
-          name: envoy.filters.http.lua
-          typedConfig:
-            '@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
-            defaultSourceCode: {inlineString: 'not a script'}
+    - listener:
+        operation: patch
+        value: 'socketOptions: [{level: 1, name: 9999, intValue: 1, state: STATE_PREBIND}]'
 ";
 
 /// Returns a route to a backend whose first health check takes ten minutes.
@@ -59,7 +55,6 @@ async fn change(deployment: &LocalDeployment, value: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn gateway_starts_without_zone_until_its_token_is_revoked() {
-    // The first patch of a Gateway changes the form of its route tables, which rules out the fallback.
     let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let (gateway, zone) = (
@@ -119,7 +114,7 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
     change(&deployment, "reconnected").await;
 
     deployment.apply(INVALID_PATCH).await.unwrap();
-    wait_for_output(&deployment, &["status"], "script load error").await;
+    wait_for_output(&deployment, &["status"], "socket option").await;
     gateway.restart().await.unwrap();
     wait_for_log(
         &deployment,
@@ -130,7 +125,7 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
     .await;
     // The old listener gets the zone's current routes.
     change(&deployment, "rejected").await;
-    wait_for_output(&deployment, &["status"], "script load error").await;
+    wait_for_output(&deployment, &["status"], "socket option").await;
 
     let revoke = ["tokens", "revoke", "--name", "gateway-east"];
     deployment.torii_in("east", &revoke, "").await.unwrap();

@@ -54,7 +54,7 @@ problem_codes! {
         InvalidConfiguration,
         /// Requests have lost a restriction, and are closed so that no weaker route serves them.
         RequestsClosed,
-        /// Envoy rejected configuration that a Gateway API object uses.
+        /// Envoy rejected configuration that a resource has or uses.
         ConfigurationRejected,
         /// A TCP listener has no route. This does not concern the routes of other listeners.
         ListenerWithoutRoutes,

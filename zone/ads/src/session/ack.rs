@@ -8,12 +8,10 @@
 //! A rejected resource is then tried without its logs, because a log file that cannot be opened
 //! should not stop traffic. If Envoy truncated the error before the reason, a scoped listener is
 //! also tried in its shorter, unscoped form, any listener then without its ECDS filters, and that
-//! error is reported instead. A rejected route table
-//! is tried with its protected routes closed, because Envoy would keep the previous, less protected one.
+//! error is reported instead. A rejected route table is [closed](Session::closed_table).
 
 use std::sync::Arc;
 
-use torii_render::slot::{SlotFilters, close_protected_routes};
 use torii_render::{TypeUrl, for_error_detail, without_logs};
 
 use crate::message::{Acknowledgement, ProxyEvent, SessionAction};
@@ -132,8 +130,15 @@ impl Session {
             // suspect.
             suspects.extend(std::mem::take(&mut self.types[type_url as usize].in_flight));
         }
-        let state = &mut self.types[type_url as usize];
         let count: usize = suspects.iter().map(|response| response.upsert_count).sum();
+        let mut closed_table = None;
+        for response in &suspects {
+            self.add_unexamined(type_url, response, count > 1);
+            if let (TypeUrl::Route, [table]) = (type_url, &response.upserts[..]) {
+                closed_table = self.closed_table(table);
+            }
+        }
+        let state = &mut self.types[type_url as usize];
         for response in &suspects {
             if count == 0 {
                 // The response had no resources to reject, so resending it would loop forever.
@@ -153,7 +158,7 @@ impl Session {
                 let is_truncated = lacks_reason(message);
                 let shorter = resource.unscoped.as_ref().filter(|_| is_truncated);
                 let fallback = match type_url {
-                    TypeUrl::Route => close_protected_routes(resource, SlotFilters::ALL),
+                    TypeUrl::Route => closed_table.take(),
                     _ => without_logs(type_url, shorter.unwrap_or(resource)),
                 };
                 let fallback = fallback
@@ -170,7 +175,7 @@ impl Session {
                     revision: response.revision,
                     fallback,
                 };
-                state.reject(name, rejected);
+                state.reject(type_url, name, rejected);
             }
         }
         for response in &suspects {

@@ -65,7 +65,7 @@ impl Session {
     /// Recomputes the proxy's progress and reports it if it changed.
     pub(super) fn report_progress(&mut self, out: &mut Vec<SessionAction>) {
         let rejections = self.rejections();
-        let complete = self.is_fully_sent();
+        let complete = self.unexamined.is_empty() && !self.has_trial() && self.is_fully_sent();
         if complete {
             self.changed_listeners.clear();
             self.changed_scopes.clear();
@@ -75,8 +75,11 @@ impl Session {
                 .types
                 .iter()
                 .all(|state| state.quarantine.is_empty() && state.retrying.is_empty());
-            self.tracker
-                .on_sent(desired.revision, self.last_nonce, no_rejections);
+            self.tracker.on_sent(
+                desired.rendered_revisions().0,
+                self.last_nonce,
+                no_rejections,
+            );
         }
         let oldest = self
             .types
@@ -85,7 +88,8 @@ impl Session {
             .map(|response| response.nonce)
             .min();
         self.tracker.advance_acknowledged(oldest);
-        let pending = !complete || oldest.is_some();
+        self.is_answered = complete && oldest.is_none();
+        let pending = !self.is_answered || self.is_interim();
         let stall_reason = self.check_stall(pending, oldest, out);
         let progress = ProxyProgress {
             sent: self.tracker.sent,
@@ -95,6 +99,7 @@ impl Session {
             warming_cluster: self.warming.warming_cluster().map(|name| name.to_string()),
             unresponsive: self.timers.is_unresponsive(),
             stall_reason,
+            feedback: self.feedback(),
         };
         if progress != self.progress {
             self.progress = progress.clone();
@@ -107,7 +112,9 @@ impl Session {
             let state = &self.types[type_url as usize];
             let entries = state.quarantine.iter().chain(&state.retrying);
             // A client that waits for the change reports only the first rejection that it sees.
-            let entries = entries.filter(|(name, entry)| !state.awaits_reason(name, entry));
+            let entries = entries.filter(move |(name, entry)| {
+                !state.awaits_reason(name, entry) && !self.hides_rejection(type_url, name)
+            });
             entries.map(move |(name, entry)| Rejection {
                 type_url,
                 resource: name.to_string(),

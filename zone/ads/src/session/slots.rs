@@ -105,9 +105,8 @@ impl SlotTransitions {
             return Some(requested);
         }
         Some(Arc::new(DesiredConfig {
-            revision: requested.revision,
-            local_revision: requested.local_revision,
             snapshot: Arc::new(self.adjust(&requested.snapshot)),
+            ..DesiredConfig::clone(&requested)
         }))
     }
 

@@ -186,6 +186,7 @@ pub(super) fn config(revision: u64, resources: &[TypedResource]) -> Arc<DesiredC
         snapshot.insert(*type_url, resource.clone());
     }
     Arc::new(DesiredConfig {
+        examination: None,
         revision: Revision(revision),
         local_revision: Revision::ZERO,
         snapshot: Arc::new(snapshot),

@@ -253,7 +253,7 @@ impl TypeState {
     }
 
     /// Records that Envoy rejected a version.
-    pub(super) fn reject(&mut self, name: Arc<str>, rejected: Quarantined) {
+    pub(super) fn reject(&mut self, type_url: TypeUrl, name: Arc<str>, rejected: Quarantined) {
         let previous = self.quarantine.get_mut(&name);
         let rejected_fallback = previous.filter(|previous| {
             let fallback = previous.fallback.as_ref();
@@ -261,7 +261,9 @@ impl TypeState {
         });
         if let Some(previous) = rejected_fallback {
             previous.fallback = None;
-            if lacks_reason(&previous.message) {
+            if type_url == TypeUrl::Route {
+                previous.fallback = rejected.fallback;
+            } else if lacks_reason(&previous.message) {
                 previous.fallback = rejected
                     .fallback
                     .filter(|_| lacks_reason(&rejected.message));
@@ -306,6 +308,23 @@ impl TypeState {
             let entry = self.acked.get(name);
             entry.is_some_and(|entry| entry.version.as_ref() == fallback.version.as_str())
         })
+    }
+
+    /// Returns whether `resource` was sent in place of a rejected version.
+    pub(super) fn is_fallback(&self, resource: &XdsResource) -> bool {
+        let name = resource.name.as_str();
+        let rejected = self
+            .quarantine
+            .get(name)
+            .or_else(|| self.retrying.get(name));
+        let fallback = rejected.and_then(|rejected| rejected.fallback.as_ref());
+        fallback.is_some_and(|fallback| fallback.version == resource.version)
+    }
+
+    /// Returns whether the last version that Envoy has ACKed is that of `resource`.
+    pub(super) fn has_acked(&self, resource: &XdsResource) -> bool {
+        let entry = self.acked.get(resource.name.as_str());
+        entry.is_some_and(|entry| *entry.version == *resource.version.as_str())
     }
 
     /// Returns whether a rejection has no reason yet, but Envoy's response to its fallback may.

@@ -52,6 +52,7 @@ impl Server {
     fn desired(&mut self, revision: u64, snapshot: &XdsSnapshot) -> Vec<String> {
         let snapshot = Arc::new(snapshot.clone());
         let sent = self.event(SessionEvent::Desired(Arc::new(DesiredConfig {
+            examination: None,
             revision: Revision(revision),
             local_revision: Revision::ZERO,
             snapshot,

@@ -441,6 +441,7 @@ pub(crate) fn desired_config(revision: u64, resources: &[TypedResource]) -> Arc<
         snapshot.insert(*type_url, resource.clone());
     }
     Arc::new(DesiredConfig {
+        examination: None,
         revision: Revision(revision),
         local_revision: Revision::ZERO,
         snapshot: Arc::new(snapshot),

@@ -10,6 +10,7 @@ use torii_ir::name::LOGIN_SECRET_PREFIX;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
+use torii_render::trial::is_trial;
 use torii_render::{TypeUrl, XdsResource};
 
 use super::protection::is_as_protected;
@@ -187,7 +188,7 @@ impl AcceptedConfig {
         let resources = response
             .resources
             .iter()
-            .filter(|resource| resource.resource.is_some());
+            .filter(|resource| resource.resource.is_some() && !is_trial(&resource.name));
         let resources = resources.cloned().map(Arc::new).collect();
         state.offered.push((response.nonce.clone(), resources));
         state.has_response = true;

@@ -95,6 +95,8 @@ pub struct PerProxyRenderer {
 struct CachedProxy {
     input: PerProxyInput,
     translator: Arc<ProxyTranslator>,
+    /// They differ from the translator's while Envoy rejects a filter chain.
+    listeners: Arc<[torii_ir::Listener]>,
     /// The listeners, the runtime layer and the clusters of the telemetry.
     snapshot: XdsSnapshot,
     errors: Vec<Diagnostic>,
@@ -106,6 +108,16 @@ struct CachedProxy {
 impl PerProxyRenderer {
     /// Renders the complete configuration of the proxy.
     pub fn render(&mut self, shared: &SharedResources, input: &PerProxyInput) -> Rendered {
+        self.render_in_stages(shared, input, |_| {})
+    }
+
+    /// Like [`Self::render`], and passes the input of each policy's patches to `before_patches`.
+    pub(crate) fn render_in_stages(
+        &mut self,
+        shared: &SharedResources,
+        input: &PerProxyInput,
+        mut before_patches: impl FnMut(&XdsSnapshot),
+    ) -> Rendered {
         let last = match self.last.take() {
             Some(last) if last.is_current(shared, input) => last,
             _ => CachedProxy::new(shared, input),
@@ -147,6 +159,7 @@ impl PerProxyRenderer {
         let mut origins = patch::ResourceOrigins::default();
         for patches in gateway.all_patches() {
             let generated = snapshot.clone();
+            before_patches(&generated);
             patch::apply(&mut snapshot, patches, &mut origins, &mut report);
             patch::report_removed(gateway, patches, &generated, &snapshot, &mut report);
         }
@@ -238,6 +251,7 @@ impl CachedProxy {
         }
         Self {
             translator: proxies.clone(),
+            listeners: gateway.listeners.clone(),
             snapshot,
             errors,
             notes,
@@ -251,7 +265,9 @@ impl CachedProxy {
 
     /// Returns whether this cached state was built from the same inputs.
     fn is_current(&self, shared: &SharedResources, input: &PerProxyInput) -> bool {
+        let listeners = &shared.translation.gateway.listeners;
         Arc::ptr_eq(&self.translator, &shared.translation.proxies)
+            && (Arc::ptr_eq(&self.listeners, listeners) || self.listeners == *listeners)
             && self.input.proxy == input.proxy
             && self.input.identity == input.identity
             && self.input.log_pipe == input.log_pipe

@@ -12,6 +12,7 @@ use crate::testing::{TestZone, authenticated_proxy, gateway, id, service_token, 
 
 fn desired(revision: u64) -> DesiredConfig {
     DesiredConfig {
+        examination: None,
         revision: Revision(revision),
         local_revision: Revision::ZERO,
         snapshot: Arc::new(XdsSnapshot::default()),

@@ -211,7 +211,7 @@ fn rejection_affects_only_what_envoy_does_not_have() {
     assert_eq!(fixture.update(proxies), ["b False"]);
     assert_eq!(
         fixture.last("b").message,
-        "Envoy of default/gw rejected table: bad"
+        "Envoy of default/gw rejected configuration that this object may share with others; the Gateway's owner sees why in `torii status`"
     );
 
     // A new version of the resource ends the rejection before Envoy has responded to it.

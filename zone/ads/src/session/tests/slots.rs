@@ -6,6 +6,7 @@ use torii_proto::envoy::config::route::v3::{Route, VirtualHost};
 use torii_render::slot::{self, SlotFilters};
 
 use super::*;
+use crate::Examination;
 
 const SLOT: &str = "policies:r:authentication";
 const SEND_SLOT: &str = "X+policies:r:authentication";
@@ -131,6 +132,38 @@ fn rejected_table_is_replaced_by_closed_one_and_its_key_is_not_reported() {
         message.contains("answer 500") && !message.contains("hidden"),
         "{message}"
     );
+}
+
+#[test]
+fn table_is_closed_and_reported_only_once_the_zone_finds_no_cause() {
+    let mut envoy = started(None);
+    let mut desired = DesiredConfig::clone(&with_policy(2, Some("authentication"), &[]));
+    desired.examination = Some(Examination::default());
+    envoy.desired(&Arc::new(desired.clone()));
+    envoy.accept(SEND_SLOT);
+    let table = envoy.expect_one("R+r");
+    envoy.nack(&table);
+    envoy.expect_none();
+    let progress = envoy.progress().clone();
+    assert!(progress.pending && progress.rejections.is_empty());
+    assert!(progress.acknowledged < Revision(2));
+
+    desired.examination = Some(Examination {
+        unexplained: progress
+            .feedback
+            .unwrap()
+            .unexamined
+            .into_values()
+            .collect(),
+        ..Examination::default()
+    });
+    envoy.desired(&Arc::new(desired));
+    let closed = envoy.expect_one("R+r");
+    assert_eq!(closed_routes(&closed), [true, false]);
+    // The cause is outside the protected routes.
+    envoy.nack(&closed);
+    assert_eq!(closed_routes(&envoy.accept("R+r")), [true]);
+    assert_eq!(envoy.progress().rejections.len(), 1);
 }
 
 #[test]
