@@ -104,6 +104,16 @@ SUITES = [
         needs=("Kubernetes", "Go"),
     ),
     Suite(
+        "containment",
+        "input that a real Envoy rejects, with Torii's own checks turned off (CASE=expression for `pytest -k`)",
+        f'{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/containment -k "$CASE"',
+        inputs="zone/pipeline/src/containment* zone/src/engine/containment* zone/render/src/trial.rs zone/ads/src/session* "
+        f"chaos/containment {LOCAL_HARNESS} {ENVOY}",
+        seconds=180,
+        needs=("root",),
+        lane=PROCESS_LANE,
+    ),
+    Suite(
         "edge",
         "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`)",
         f'{RUN_EDGE} "$CASE"',

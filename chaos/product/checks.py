@@ -1,7 +1,6 @@
 """The checks that wait for a condition. `traffic` has those that hold for every request."""
 
 import functools
-import re
 import time
 
 from chaos.product import credentials, oracle
@@ -307,10 +306,7 @@ def copies_are_right(session):
 def logs_are_clean(session):
     for log in session.deployment.logs():
         text = log.read_text(errors="replace")
-        # A field of a message that Envoy prints, after the prefix of a container's log.
-        if credentials.has_marker(re.sub(r'(?m)^(\S+ std... F )? +\w+: ".*"$', "", text)):
+        if credentials.has_marker(text):
             session.report("secret-logged", f"{log.name} has the marker of a secret")
-        elif credentials.has_marker(text):
-            session.report("secret-logged", f"{log.name} has the marker of a secret", None, "in a rejected message")
         if "panicked at" in text:
             session.report("process-exited", f"{log.name} has a panic")

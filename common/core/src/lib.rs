@@ -11,6 +11,7 @@ pub mod audit;
 mod compact_map;
 pub mod digest;
 pub mod duration;
+pub mod envoy_checks;
 pub mod gateway_api;
 pub mod hostname;
 pub mod http_match;

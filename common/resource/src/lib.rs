@@ -43,7 +43,7 @@ pub use kind::{
 pub use registry::KindEntry;
 pub use torii_core::{
     CompactMap, CompactMapIter, Interner, KindName, Outcome, Resource, ResourceKey, Revision,
-    Stamp, Violation, Violations, audit, cmp_text, digest, duration, hostname, http_match,
-    http_path, meta, tags, violation,
+    Stamp, Violation, Violations, audit, cmp_text, digest, duration, envoy_checks, hostname,
+    http_match, http_path, meta, tags, violation,
 };
 pub use zone_scope::ZoneSelection;

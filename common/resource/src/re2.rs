@@ -43,6 +43,9 @@ const CATEGORIES: [&str; 37] = [
 /// # Errors
 /// Returns a user-facing reason.
 pub fn check(pattern: &str) -> Result<(), String> {
+    if crate::envoy_checks::are_off() {
+        return Ok(());
+    }
     if pattern.len() > MAX_PATTERN_BYTES {
         return Err(format!("pattern is longer than {MAX_PATTERN_BYTES} bytes"));
     }

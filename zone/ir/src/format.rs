@@ -46,6 +46,9 @@ pub fn escape_literal(text: &str) -> String {
 
 /// Returns whether Envoy accepts the operator in a header value or an access log.
 pub fn is_valid(operator: &Operator<'_>) -> bool {
+    if torii_core::envoy_checks::are_off() {
+        return true;
+    }
     if !WITH_ARGUMENT.contains(&operator.name) {
         return operator.check().is_ok();
     }

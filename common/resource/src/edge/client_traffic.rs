@@ -220,7 +220,7 @@ impl ClientTrafficPolicy {
         checker.optional("headers.maxSize", limit, |limit, checker| {
             match size(limit) {
                 Ok(bytes) => checker.reject_if(
-                    !(1 << 10..=1 << 20).contains(&bytes),
+                    !(1 << 10..=1 << 20).contains(&bytes) && !crate::envoy_checks::are_off(),
                     "",
                     "must be from 1Ki to 1Mi",
                 ),

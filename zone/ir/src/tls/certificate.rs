@@ -330,7 +330,7 @@ fn check_leaf(der: &[u8], key: &PrivateKey) -> Result<KeyType, String> {
         PublicKey::Rsa { .. } => KeyType::Rsa,
         PublicKey::Ec { .. } => KeyType::Ecdsa,
     };
-    if !key_matches(&leaf, &key.public) {
+    if !key_matches(&leaf, &key.public) && !torii_core::envoy_checks::are_off() {
         return Err(
             "the private key does not match the first certificate: put the leaf certificate first"
                 .to_owned(),
