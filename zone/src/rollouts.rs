@@ -168,8 +168,8 @@ impl RolloutRunner {
                     view,
                     &self.proxies.planner.protection,
                     rollout.changes(view),
-                );
-                let batch = batch.map_err(|problem| rollout.error = Some(problem.detail));
+                )
+                .map_err(|problem| rollout.error = Some(problem.detail));
                 run.batch = batch.unwrap_or_default().map(Arc::new);
                 (run.compared_at, run.comparison) = (None, None);
             }

@@ -106,8 +106,7 @@ impl SubmitArgs {
         staging: Option<RolloutParameters>,
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
-        let client = connect(&self.connection, terminal)?;
-        let client = client
+        let client = connect(&self.connection, terminal)?
             .with_unprotected(self.unprotected.choice())
             .with_emergency(self.emergency.reason.clone());
         let wait = self.wait.prepare(&client).await;

@@ -133,8 +133,8 @@ struct PlanOutput<'a> {
 impl ShowPlan {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests = self.batch.read(terminal)?;
-        let client = connect(&self.connection, terminal)?;
-        let client = client.with_unprotected(self.exit.unprotected.choice());
+        let client =
+            connect(&self.connection, terminal)?.with_unprotected(self.exit.unprotected.choice());
         let parameters = PlanParameters {
             replay: !self.no_replay,
             tests: self.save_tests.is_some(),

@@ -127,7 +127,7 @@ impl From<&Principal> for Caller {
             token_id: principal.token_id().map(str::to_owned),
             emergency: principal.emergency().map(str::to_owned),
             unprotected: Some(principal.on_unprotected())
-                .filter(|own| *own != OnUnprotected::Refuse),
+                .filter(|choice| *choice != OnUnprotected::Refuse),
             ..principal.identity().into()
         }
     }

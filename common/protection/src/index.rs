@@ -125,13 +125,16 @@ impl ProtectionIndex {
     }
 
     pub(crate) fn apply(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) -> Affected {
-        let (mut affected, mut routes, mut parents) = (Affected::default(), Vec::new(), Vec::new());
-        let (mut namespaces, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        let mut affected = Affected::default();
+        let mut routes = Vec::new();
+        let mut parents = Vec::new();
+        let mut namespaces = BTreeSet::new();
+        let mut targets = BTreeSet::new();
         for (key, resource) in changes {
             // Each zone answers for its own resources.
             let resource = resource
                 .clone()
-                .filter(|own| self.is_zone || own.label(label::ORIGIN) != Some(ORIGIN_ZONE));
+                .filter(|stored| self.is_zone || stored.label(label::ORIGIN) != Some(ORIGIN_ZONE));
             let kind = key.kind.as_str();
             if ROUTE_KINDS.contains(&kind) {
                 routes.push((key.clone(), resource));
@@ -141,12 +144,14 @@ impl ProtectionIndex {
                 targets.extend(self.put_policy(key, resource.as_ref()));
                 affected.policies.insert(key.clone());
             } else if kind == NAMESPACE_KIND {
-                let new = resource.and_then(|own| api::KubernetesNamespace::decode(&own.spec).ok());
+                let new =
+                    resource.and_then(|stored| api::KubernetesNamespace::decode(&stored.spec).ok());
                 set(&mut self.namespaces, key, new.map(Arc::new));
                 namespaces.insert(api::original_name(kind, &key.name));
             } else if kind == RetainedMatches::DESCRIPTOR.name {
-                let new = resource.filter(|own| !self.meta(own).is_global);
-                let new = new.and_then(|own| RetainedMatches::decode(&own.spec).ok());
+                let new = resource
+                    .filter(|stored| !self.meta(stored).is_global)
+                    .and_then(|stored| RetainedMatches::decode(&stored.spec).ok());
                 set(&mut self.retained, key, new.map(Arc::new));
             }
         }
@@ -158,9 +163,9 @@ impl ProtectionIndex {
                     .rules
                     .first()
                     .and_then(|rule| rule.namespace.as_deref());
-                if namespace.is_some_and(|own| namespaces.contains(own))
-                    || route.parents.iter().any(|own| parents.contains(own))
-                    || !key.mesh.is_empty() && parents.iter().any(|own| own.mesh == key.mesh)
+                if namespace.is_some_and(|name| namespaces.contains(name))
+                    || route.parents.iter().any(|parent| parents.contains(parent))
+                    || !key.mesh.is_empty() && parents.iter().any(|parent| parent.mesh == key.mesh)
                 {
                     self.put_route(key, Some(&route.resource), &mut affected);
                 }
@@ -171,13 +176,13 @@ impl ProtectionIndex {
         }
         if targets
             .iter()
-            .any(|own| PARENT_KINDS.contains(&own.kind.as_str()))
+            .any(|target| PARENT_KINDS.contains(&target.kind.as_str()))
         {
             for (key, route) in &self.routes {
-                let mut listeners = route.matches.iter().map(|own| &own.listener);
-                if listeners
-                    .any(|own| targets.contains(&own.owner) || targets.contains(&own.gateway))
-                {
+                let mut listeners = route.matches.iter().map(|entry| &entry.listener);
+                if listeners.any(|listener| {
+                    targets.contains(&listener.owner) || targets.contains(&listener.gateway)
+                }) {
                     affected.routes.insert(key.clone());
                 }
             }
@@ -192,7 +197,7 @@ impl ProtectionIndex {
         key: &ResourceKey,
         resource: Option<&Arc<Resource>>,
     ) -> Vec<ResourceKey> {
-        let new = resource.map(|own| Arc::new(Restriction::new(own, self.meta(own))));
+        let new = resource.map(|stored| Arc::new(Restriction::new(stored, self.meta(stored))));
         let old = set(&mut self.policies, key, new.clone());
         if old
             .as_ref()
@@ -201,14 +206,20 @@ impl ProtectionIndex {
         {
             return Vec::new();
         }
-        let mut changed = Vec::from_iter(self.filter_users.get(key).into_iter().flatten().cloned());
-        for target in old.iter().flat_map(|own| &own.targets) {
+        let mut changed: Vec<_> = self
+            .filter_users
+            .get(key)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect();
+        for target in old.iter().flat_map(|policy| &policy.targets) {
             edit(&mut self.by_target, target.key.clone(), |all| {
                 drop(all.remove(key))
             });
             changed.push(target.key.clone());
         }
-        for target in new.iter().flat_map(|own| &own.targets) {
+        for target in new.iter().flat_map(|policy| &policy.targets) {
             self.by_target
                 .entry(target.key.clone())
                 .or_default()
@@ -233,7 +244,7 @@ impl ProtectionIndex {
                 .parents
                 .iter()
                 .filter(|(key, _)| key.kind.as_str() == "ListenerSet");
-            parents.extend(sets.map(|(key, own)| (key.clone(), Some(own.resource.clone()))));
+            parents.extend(sets.map(|(key, parent)| (key.clone(), Some(parent.resource.clone()))));
         }
         // This puts Gateways before their ListenerSets, and keeps the new version of each.
         parents.sort_by(|left, right| left.0.cmp(&right.0));
@@ -242,7 +253,7 @@ impl ProtectionIndex {
         for (key, resource) in parents {
             let listeners = resource
                 .as_ref()
-                .and_then(|own| self.read_listeners(own))
+                .and_then(|stored| self.read_listeners(stored))
                 .unwrap_or_default();
             let new = resource.map(|resource| {
                 Arc::new(Parent {
@@ -254,20 +265,20 @@ impl ProtectionIndex {
             if old.as_ref().is_some_and(|old| old.listeners == listeners) {
                 continue;
             }
-            for own in old.iter().flat_map(|old| &old.listeners) {
+            for listener in old.iter().flat_map(|old| &old.listeners) {
                 edit(
                     &mut self.listeners,
-                    host_key(&own.port, &own.hostname),
+                    host_key(&listener.port, &listener.hostname),
                     |all| all.retain(|other| other.owner != key),
                 );
             }
-            for own in listeners {
+            for listener in listeners {
                 let all = self
                     .listeners
-                    .entry(host_key(&own.port, &own.hostname))
+                    .entry(host_key(&listener.port, &listener.hostname))
                     .or_default();
-                all.push(own);
-                all.sort_by_key(|own| (own.precedence, own.owner.clone()));
+                all.push(listener);
+                all.sort_by_key(|listener| (listener.precedence, listener.owner.clone()));
             }
             let kind = key.kind.as_str();
             changed.insert(ResourceKey::new(
@@ -285,7 +296,7 @@ impl ProtectionIndex {
         resource: Option<&Arc<Resource>>,
         affected: &mut Affected,
     ) {
-        let new = resource.map(|own| Arc::new(Route::new(own, self)));
+        let new = resource.map(|stored| Arc::new(Route::new(stored, self)));
         let old = set(&mut self.routes, key, new.clone());
         if old
             .as_ref()
@@ -306,27 +317,27 @@ impl ProtectionIndex {
                     };
                 });
             }
-            for (position, own) in route.matches.iter().enumerate() {
-                let port = &own.listener.port;
+            for (position, entry) in route.matches.iter().enumerate() {
+                let port = &entry.listener.port;
                 let id = (
-                    common_segments(&own.requests.matcher.path),
+                    common_segments(&entry.requests.matcher.path),
                     Some((key.clone(), position)),
                 );
                 edit(
                     &mut self.hosts,
-                    host_key(port, &own.requests.hostname),
+                    host_key(port, &entry.requests.hostname),
                     |all| {
                         if is_added {
-                            all.insert(id, Arc::clone(own))
+                            all.insert(id, Arc::clone(entry))
                         } else {
                             all.remove(&id)
                         };
                     },
                 );
-                if own.requests.kind == MatchKind::MeshHttpRoute {
+                if entry.requests.kind == MatchKind::MeshHttpRoute {
                     edit(
                         &mut self.mesh_http_matches,
-                        host_key(port, &own.listener.hostname),
+                        host_key(port, &entry.listener.hostname),
                         |count| {
                             *count = if is_added { *count + 1 } else { *count - 1 };
                         },
@@ -354,12 +365,14 @@ impl ProtectionIndex {
         from: &SourceMeta,
     ) -> Option<&Arc<Parent>> {
         let (kind, name) = reference.target(&from.name.namespace)?;
-        let (name, get) = (name.resource_name(), |name: &str| {
-            self.parents.get(&ResourceKey::new(kind, "", name))
-        });
-        get(&name)
-            .filter(|_| !from.is_global)
-            .or_else(|| get(&api::copy_name(&name)))
+        let name = name.resource_name();
+        let get = |name: &str| self.parents.get(&ResourceKey::new(kind, "", name));
+        if !from.is_global
+            && let Some(parent) = get(&name)
+        {
+            return Some(parent);
+        }
+        get(&api::copy_name(&name))
     }
 
     pub(crate) fn mesh_gateways<'a>(
@@ -370,7 +383,7 @@ impl ProtectionIndex {
             .parents
             .range(ResourceKey::new("MeshGateway", mesh, "")..);
         all.take_while(move |(key, _)| key.mesh == mesh)
-            .map(|(_, own)| own)
+            .map(|(_, parent)| parent)
     }
 
     /// Returns whether a selection in `own_namespace` includes the namespace of `candidate`.
@@ -406,13 +419,13 @@ impl ProtectionIndex {
     }
 
     /// Returns whether a match is in the virtual host that serves `hostname`, which it must cover.
-    pub(crate) fn serves(&self, own: &RouteMatch, hostname: &str) -> bool {
-        let port = &own.listener.port;
+    pub(crate) fn serves(&self, entry: &RouteMatch, hostname: &str) -> bool {
+        let port = &entry.listener.port;
         let Some(listener) = self.listener_for(port, hostname) else {
             return false;
         };
-        if own.requests.kind != MatchKind::MeshGatewayRoute {
-            return *listener == own.listener;
+        if entry.requests.kind != MatchKind::MeshGatewayRoute {
+            return *listener == entry.listener;
         }
         // gateway-xds §1.7.
         if self
@@ -421,7 +434,7 @@ impl ProtectionIndex {
         {
             return false;
         }
-        if *listener == own.listener && own.requests.hostname == listener.hostname {
+        if *listener == entry.listener && entry.requests.hostname == listener.hostname {
             // A hostname in a route of the listener `*` gets a virtual host of its own.
             let shares_hosts = listener.hostname == "*" || port.protocol == "HTTP";
             let mut narrower = covering(hostname)
@@ -430,11 +443,11 @@ impl ProtectionIndex {
             return !(shares_hosts
                 && narrower.any(|name| self.hosts.contains_key(&host_key(port, &name))));
         }
-        *listener == own.listener
+        *listener == entry.listener
             || port.protocol == "HTTP"
-                && own.listener.hostname == "*"
-                && own.requests.hostname != "*"
-                && own.listener.owner == listener.owner
+                && entry.listener.hostname == "*"
+                && entry.requests.hostname != "*"
+                && entry.listener.owner == listener.owner
     }
 
     /// Returns the matches whose hostname and path may overlap with those of `requests`. Without `has_narrower_hosts`,
@@ -442,24 +455,25 @@ impl ProtectionIndex {
     pub(crate) fn near(&self, requests: &Requests, has_narrower_hosts: bool) -> Vec<&RouteMatch> {
         let port = Arc::new(requests.port.clone());
         let wider = covering(&requests.hostname);
-        let mut hosts = Vec::from_iter(
-            wider
-                .iter()
-                .filter_map(|name| self.hosts.get(&host_key(&port, name))),
-        );
-        if let Some(suffix) = requests
-            .hostname
-            .strip_prefix('*')
-            .filter(|_| has_narrower_hosts)
-        {
-            let (first, own) = (host_key(&port, suffix), host_key(&port, &requests.hostname));
+        let mut hosts: Vec<_> = wider
+            .iter()
+            .filter_map(|name| self.hosts.get(&host_key(&port, name)))
+            .collect();
+        if has_narrower_hosts && let Some(suffix) = requests.hostname.strip_prefix('*') {
+            let first = host_key(&port, suffix);
+            let same_host = host_key(&port, &requests.hostname);
             let below = self
                 .hosts
                 .range(first.clone()..)
                 .take_while(|(key, _)| key.0 == port && key.1.starts_with(&first.1));
-            hosts.extend(below.filter(|(key, _)| **key != own).map(|(_, all)| all));
+            hosts.extend(
+                below
+                    .filter(|(key, _)| **key != same_host)
+                    .map(|(_, all)| all),
+            );
         }
-        let (path, mut found) = (common_segments(&requests.matcher.path), Vec::new());
+        let path = common_segments(&requests.matcher.path);
+        let mut found = Vec::new();
         for all in hosts {
             for (slash, _) in path.match_indices('/') {
                 let start = &path[..=slash];
@@ -473,7 +487,7 @@ impl ProtectionIndex {
                 let near = all
                     .range((start.to_owned(), None)..)
                     .take_while(|(key, _)| is_near(&key.0));
-                found.extend(near.map(|(_, own)| &**own));
+                found.extend(near.map(|(_, entry)| &**entry));
             }
         }
         found
@@ -510,8 +524,9 @@ impl ProtectionIndex {
         let mut found = Vec::new();
         if listener.owner != listener.gateway {
             let gateway = self.parents.get(&listener.gateway);
-            let is_global =
-                gateway.map_or(listener.is_global, |own| self.meta(&own.resource).is_global);
+            let is_global = gateway.map_or(listener.is_global, |parent| {
+                self.meta(&parent.resource).is_global
+            });
             for (policy, target) in self.targeting(&listener.gateway, is_global) {
                 if target.reference.section_name.is_none() {
                     found.push(((0, 0), policy));
@@ -530,8 +545,9 @@ impl ProtectionIndex {
     }
 
     /// Returns the restrictions of a match, which may be from another version of the index.
-    pub(crate) fn restrictions(&self, own: &RouteMatch) -> Vec<&Restriction> {
-        let (rule, mut all) = (&own.rule, self.of_listener(&own.listener));
+    pub(crate) fn restrictions(&self, entry: &RouteMatch) -> Vec<&Restriction> {
+        let rule = &entry.rule;
+        let mut all = self.of_listener(&entry.listener);
         all.retain(|(_, policy)| !policy.exempts(rule));
         for (policy, target) in self.targeting(&rule.route, rule.is_global) {
             match &target.reference.section_name {
@@ -549,7 +565,8 @@ impl ProtectionIndex {
             (*owner, std::cmp::Reverse(*level), policy.meta.precedence())
         });
         // One AuthenticationPolicy applies, as in zone/translate/src/edge/combine.rs.
-        let (mut selected, mut authentication) = (Vec::new(), None::<(u8, &Restriction)>);
+        let mut selected = Vec::new();
+        let mut authentication: Option<(u8, &Restriction)> = None;
         for ((owner, _), policy) in all {
             if policy.key().kind.as_str() != AUTHENTICATION {
                 selected.push(policy);
@@ -565,7 +582,7 @@ impl ProtectionIndex {
                 policy.key().kind.as_str(),
                 "AuthorizationPolicy" | "ClientTrafficPolicy"
             );
-            !policy.checks.is_empty() && (is_for_streams || own.listener.is_http())
+            !policy.checks.is_empty() && (is_for_streams || entry.listener.is_http())
         });
         selected
     }
@@ -578,7 +595,7 @@ impl ProtectionIndex {
                     || parent
                         .listeners
                         .iter()
-                        .any(|own| own.is_selected_by(reference));
+                        .any(|listener| listener.is_selected_by(reference));
             }
             let section = &reference.section_name;
             self.routes.get(key).is_some_and(|route| {
@@ -588,7 +605,7 @@ impl ProtectionIndex {
         policy
             .targets
             .iter()
-            .filter(|own| own.is_forbidden || !exists(own))
+            .filter(|target| target.is_forbidden || !exists(target))
             .collect()
     }
 }

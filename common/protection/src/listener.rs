@@ -47,9 +47,10 @@ impl Listener {
     /// Returns whether a reference to the owner includes this listener.
     pub(crate) fn is_selected_by(&self, target: &TargetReference) -> bool {
         match &self.selection {
-            Selection::GatewayApi { name, .. } => {
-                target.section_name.as_ref().is_none_or(|own| own == name)
-            }
+            Selection::GatewayApi { name, .. } => target
+                .section_name
+                .as_ref()
+                .is_none_or(|section| section == name),
             Selection::Kuma { tags, .. } => target
                 .tags
                 .iter()
@@ -111,7 +112,11 @@ impl ProtectionIndex {
 
 fn of_mesh_gateway(resource: &Resource, meta: &SourceMeta) -> Option<Vec<Arc<Listener>>> {
     let spec = resource.decode::<MeshGateway>().ok()?;
-    let selectors = Vec::from_iter(spec.selectors.into_iter().map(|own| own.r#match));
+    let selectors: Vec<_> = spec
+        .selectors
+        .into_iter()
+        .map(|selector| selector.r#match)
+        .collect();
     let proxies = ResourceKey {
         name: serde_json::to_string(&selectors).ok()?,
         ..resource.key.clone()

@@ -50,7 +50,12 @@ impl Loss {
             cause,
             policy: policy.key().clone(),
             requests: requests.to_string(),
-            checks: Vec::from_iter(policy.checks.iter().copied()).join(" and "),
+            checks: policy
+                .checks
+                .iter()
+                .copied()
+                .collect::<Vec<_>>()
+                .join(" and "),
             served_by: served_by.clone(),
         }
     }
@@ -90,7 +95,7 @@ pub(crate) fn matches_of<'a>(
         .get(route)
         .into_iter()
         .flat_map(|route| &route.matches)
-        .map(|own| &**own)
+        .map(|entry| &**entry)
 }
 
 pub(crate) fn has_policy(
@@ -101,7 +106,7 @@ pub(crate) fn has_policy(
     index
         .of_listener(listener)
         .iter()
-        .any(|(_, own)| own.is_like(policy))
+        .any(|(_, other)| other.is_like(policy))
 }
 
 impl Search<'_> {
@@ -111,7 +116,8 @@ impl Search<'_> {
         old: &RouteMatch,
         found: &mut Comparison,
     ) -> Result<(), TooComplex> {
-        let (requests, policies) = (&old.requests, self.before.restrictions(old));
+        let requests = &old.requests;
+        let policies = self.before.restrictions(old);
         if policies.is_empty()
             || old.rule.is_redirect
             || !self.before.serves(old, &requests.hostname)
@@ -158,13 +164,12 @@ impl Search<'_> {
         for old in self.overlapping(self.before, &new.requests, true)? {
             self.compare(old, new, found)?;
         }
-        let earlier =
-            matches_of(self.before, &new.rule.route).find(|own| own.requests == new.requests);
-        let earlier = earlier
-            .map(|own| self.before.restrictions(own))
+        let earlier = matches_of(self.before, &new.rule.route)
+            .find(|old| old.requests == new.requests)
+            .map(|old| self.before.restrictions(old))
             .unwrap_or_default();
         for policy in self.after.restrictions(new) {
-            if !earlier.iter().any(|own| own.is_like(policy))
+            if !earlier.iter().any(|other| other.is_like(policy))
                 && !has_policy(self.after, &new.listener, policy)
             {
                 self.find_shadowing(new, policy, found)?;
@@ -178,16 +183,16 @@ impl Search<'_> {
         self.after
             .restrictions(old)
             .iter()
-            .any(|own| own.key() == policy.key())
+            .any(|other| other.key() == policy.key())
     }
 
     fn has_new_missing_target(&self, old: &Restriction) -> bool {
         self.after.policies.get(old.key()).is_some_and(|new| {
             let missing = self.after.missing_targets(new);
-            missing.iter().any(|own| {
+            missing.iter().any(|target| {
                 old.targets
                     .iter()
-                    .all(|other| other.reference != own.reference)
+                    .all(|other| other.reference != target.reference)
             })
         })
     }
@@ -207,7 +212,7 @@ impl Search<'_> {
                         .after
                         .restrictions(new)
                         .iter()
-                        .any(|own| own.is_like(policy))
+                        .any(|other| other.is_like(policy))
             })
     }
 
@@ -230,12 +235,13 @@ impl Search<'_> {
     /// Reports a match that has left the port of its policy for one without it.
     fn find_moved(&self, old: &RouteMatch, policy: &Restriction, found: &mut Comparison) {
         let route = &old.rule.route;
-        if matches_of(self.after, route).any(|own| own.requests.port == old.requests.port) {
+        if matches_of(self.after, route).any(|entry| entry.requests.port == old.requests.port) {
             return;
         }
         for new in matches_of(self.after, route) {
             if new.requests.matcher == old.requests.matcher
-                && matches_of(self.before, route).all(|own| own.requests.port != new.requests.port)
+                && matches_of(self.before, route)
+                    .all(|entry| entry.requests.port != new.requests.port)
                 && !missing_checks(policy, &self.after.restrictions(new)).is_empty()
             {
                 found
@@ -260,11 +266,11 @@ impl Search<'_> {
         for &policy in &policies {
             // What applied beside the policy does not replace it.
             let mut successors = remaining.clone();
-            successors.retain(|own| {
-                own.is_like(policy) || policies.iter().all(|old| old.key() != own.key())
+            successors.retain(|other| {
+                other.is_like(policy) || policies.iter().all(|old| old.key() != other.key())
             });
             let checks = missing_checks(policy, &successors);
-            let is_same = remaining.iter().any(|own| own.is_like(policy));
+            let is_same = remaining.iter().any(|other| other.is_like(policy));
             if is_same && checks.is_empty() {
                 continue;
             }
@@ -304,8 +310,8 @@ impl Search<'_> {
             index
                 .policies
                 .get(policy.key())
-                .is_some_and(|own| own.exempts(&new.rule))
-                && matches_of(index, &new.rule.route).any(|own| own.rule.name == new.rule.name)
+                .is_some_and(|version| version.exempts(&new.rule))
+                && matches_of(index, &new.rule.route).any(|entry| entry.rule.name == new.rule.name)
         };
         if has_exempt_rule(self.after) && !has_exempt_rule(self.before) {
             LossCause::PolicyChange
@@ -322,7 +328,7 @@ impl Search<'_> {
         losses: &mut BTreeSet<Loss>,
     ) -> Result<(), TooComplex> {
         let is_ahead =
-            |own: &RouteMatch| !own.rule.is_redirect && own.is_more_specific_than(closed);
+            |entry: &RouteMatch| !entry.rule.is_redirect && entry.is_more_specific_than(closed);
         for new in self.overlapping(self.after, closed, true)? {
             if !is_ahead(new)
                 || missing_checks(policy, &self.restrictions(self.after, new)?).is_empty()
@@ -400,6 +406,6 @@ impl Search<'_> {
 fn missing_checks(policy: &Restriction, others: &[&Restriction]) -> Vec<&'static str> {
     let checks = policy.checks.iter().copied();
     checks
-        .filter(|check| others.iter().all(|own| !own.checks.contains(check)))
+        .filter(|check| others.iter().all(|other| !other.checks.contains(check)))
         .collect()
 }

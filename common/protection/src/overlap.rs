@@ -33,16 +33,16 @@ pub(crate) fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
         (ValueMatch::Exact(left), ValueMatch::Exact(right)) => left != right,
         _ => (*left == ValueMatch::Absent) != (*right == ValueMatch::Absent),
     };
-    let has_header_conflict = left.headers.iter().any(|own| {
+    let has_header_conflict = left.headers.iter().any(|header| {
         right.headers.iter().any(|other| {
-            own.name.eq_ignore_ascii_case(&other.name) && conflict(&own.value, &other.value)
+            header.name.eq_ignore_ascii_case(&other.name) && conflict(&header.value, &other.value)
         })
     });
-    let has_query_conflict = left.query.iter().any(|own| {
+    let has_query_conflict = left.query.iter().any(|parameter| {
         right
             .query
             .iter()
-            .any(|other| own.name == other.name && conflict(&own.value, &other.value))
+            .any(|other| parameter.name == other.name && conflict(&parameter.value, &other.value))
     });
     left.method
         .zip(right.method)
@@ -58,17 +58,17 @@ pub(crate) fn implies_conditions(both: [&HttpMatch; 2], other: &HttpMatch) -> bo
         known == asked || *asked == ValueMatch::Present && *known != ValueMatch::Absent
     };
     let has_headers = other.headers.iter().all(|asked| {
-        let mut known = both.iter().flat_map(|own| &own.headers);
-        known.any(|own| {
-            own.name.eq_ignore_ascii_case(&asked.name) && implies(&own.value, &asked.value)
+        let mut known = both.iter().flat_map(|matcher| &matcher.headers);
+        known.any(|header| {
+            header.name.eq_ignore_ascii_case(&asked.name) && implies(&header.value, &asked.value)
         })
     });
     has_headers
-        && (other.method.is_none() || both.iter().any(|own| own.method == other.method))
+        && (other.method.is_none() || both.iter().any(|matcher| matcher.method == other.method))
         && other
             .query
             .iter()
-            .all(|asked| both.iter().any(|own| own.query.contains(asked)))
+            .all(|asked| both.iter().any(|matcher| matcher.query.contains(asked)))
 }
 
 /// Returns `false` if it cannot tell without reading a regular expression.
@@ -98,10 +98,10 @@ fn is_regex(path: &PathMatch) -> bool {
 pub(crate) fn has_path(both: [&PathMatch; 2], taken: &[&PathMatch], steps: &mut usize) -> bool {
     let mut paths = both.to_vec();
     for other in taken {
-        if both.iter().any(|own| covers_path(other, own)) {
+        if both.iter().any(|path| covers_path(other, path)) {
             return false;
         }
-        if both.iter().all(|own| may_share_path(other, own)) {
+        if both.iter().all(|path| may_share_path(other, path)) {
             paths.push(other);
         }
     }
@@ -133,12 +133,10 @@ fn search(paths: &[&PathMatch], steps: &mut usize) -> Option<bool> {
     let start = automaton
         .start_state(cache, &start::Config::new().anchored(Anchored::Yes))
         .ok()?;
-    let mut bytes = Vec::from_iter((b'!'..=b'~').filter(|byte| !b"?#".contains(byte)));
+    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|byte| !b"?#".contains(byte)).collect();
     bytes.dedup_by_key(|byte| automaton.byte_classes().get(*byte));
-    let (mut pending, mut seen) = (
-        vec![automaton.next_state(cache, start, b'/').ok()?],
-        BTreeSet::new(),
-    );
+    let mut pending = vec![automaton.next_state(cache, start, b'/').ok()?];
+    let mut seen = BTreeSet::new();
     while let Some(state) = pending.pop() {
         if state.is_dead() || !seen.insert(state) {
             continue;
@@ -183,12 +181,19 @@ mod tests {
             // What cannot be compared counts as a path.
             ("/admin / ~/admin(?!x).*", true),
         ] {
-            let all = Vec::from_iter(paths.split(' ').map(|text| match text.split_at(1) {
-                ("=", path) => PathMatch::Exact(path.to_owned()),
-                ("~", pattern) => PathMatch::Regex(pattern.to_owned()),
-                _ => PathMatch::Prefix(text.trim_end_matches('/').to_owned()),
-            }));
-            let found = has_path([&all[0], &all[1]], &Vec::from_iter(&all[2..]), &mut 0);
+            let all: Vec<_> = paths
+                .split(' ')
+                .map(|text| match text.split_at(1) {
+                    ("=", path) => PathMatch::Exact(path.to_owned()),
+                    ("~", pattern) => PathMatch::Regex(pattern.to_owned()),
+                    _ => PathMatch::Prefix(text.trim_end_matches('/').to_owned()),
+                })
+                .collect();
+            let found = has_path(
+                [&all[0], &all[1]],
+                &all[2..].iter().collect::<Vec<_>>(),
+                &mut 0,
+            );
             assert_eq!(found, expected, "{paths}");
         }
     }

@@ -46,7 +46,7 @@ impl Restriction {
         let mut targets = edge::targets(resource);
         for target in targets
             .iter_mut()
-            .filter(|own| meta.is_global && !own.is_kuma())
+            .filter(|target| meta.is_global && !target.is_kuma())
         {
             target.key.name = api::copy_name(&target.key.name);
         }
@@ -57,7 +57,7 @@ impl Restriction {
             resource: Arc::clone(resource),
             targets,
             exemptions: exemptions.unwrap_or_default(),
-            is_overridable: matches!(&spec, Some(PolicySpec::Authentication(own)) if own.overridable),
+            is_overridable: matches!(&spec, Some(PolicySpec::Authentication(policy)) if policy.overridable),
             checks: checks(spec.as_ref()),
             settings,
             meta,
@@ -100,25 +100,25 @@ impl Restriction {
 
 fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
     let all = match spec {
-        Some(PolicySpec::Authentication(own)) => vec![(own.none.is_none(), "authentication")],
-        Some(PolicySpec::Authorization(own)) => vec![
+        Some(PolicySpec::Authentication(policy)) => vec![(policy.none.is_none(), "authentication")],
+        Some(PolicySpec::Authorization(policy)) => vec![
             // A list of denied addresses does not replace a list of allowed ones.
-            match &own.source_ips {
+            match &policy.source_ips {
                 Some(ranges) if ranges.allow.is_none() => (true, "a list of denied addresses"),
                 ranges => (ranges.is_some(), "an address rule"),
             },
             (
-                own.allow.is_some() || own.external.is_some(),
+                policy.allow.is_some() || policy.external.is_some(),
                 "authorization",
             ),
         ],
         Some(PolicySpec::BodyLimit(_)) => vec![(true, "a body limit")],
-        Some(PolicySpec::ClientTraffic(own)) => vec![(
-            own.client_certificate.is_some(),
+        Some(PolicySpec::ClientTraffic(policy)) => vec![(
+            policy.client_certificate.is_some(),
             "the check of client certificates",
         )],
-        Some(PolicySpec::RateLimit(own)) => {
-            vec![(own.mode != Some(LimitMode::Shadow), "a rate limit")]
+        Some(PolicySpec::RateLimit(policy)) => {
+            vec![(policy.mode != Some(LimitMode::Shadow), "a rate limit")]
         }
         // An invalid policy refuses every request.
         _ => vec![(true, "a restriction")],

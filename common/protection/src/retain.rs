@@ -57,42 +57,50 @@ pub fn decide(
 ) -> Decision {
     let mut after = before.clone();
     let affected = after.apply(changes);
-    let old = Vec::from_iter(
-        affected
-            .routes
-            .iter()
-            .flat_map(|key| matches_of(before, key)),
-    );
-    let new = Vec::from_iter(
-        affected
-            .routes
-            .iter()
-            .flat_map(|key| matches_of(&after, key)),
-    );
+    let old: Vec<_> = affected
+        .routes
+        .iter()
+        .flat_map(|key| matches_of(before, key))
+        .collect();
+    let new: Vec<_> = affected
+        .routes
+        .iter()
+        .flat_map(|key| matches_of(&after, key))
+        .collect();
     let search = Search::new(before, &after, old.len() + new.len());
-    let (mut found, mut decision) = (Comparison::default(), Decision::default());
-    for own in &old {
-        decision.is_incomplete |= search.follow_old(own, &mut found).is_err();
+    let mut found = Comparison::default();
+    let mut decision = Decision::default();
+    for entry in &old {
+        decision.is_incomplete |= search.follow_old(entry, &mut found).is_err();
     }
-    for own in &new {
-        decision.is_incomplete |= search.follow_new(own, &mut found).is_err();
+    for entry in &new {
+        decision.is_incomplete |= search.follow_new(entry, &mut found).is_err();
     }
     decision.losses = found.losses;
 
     let mut lost: BTreeMap<ResourceKey, Vec<LostMatch>> = BTreeMap::new();
-    for own in found.lost {
-        lost.entry(own.policy.clone()).or_default().push(own);
+    for entry in found.lost {
+        lost.entry(entry.policy.clone()).or_default().push(entry);
     }
-    let hostnames = BTreeSet::from_iter(old.iter().chain(&new).map(|own| &*own.requests.hostname));
+    let hostnames: BTreeSet<_> = old
+        .iter()
+        .chain(&new)
+        .map(|entry| &*entry.requests.hostname)
+        .collect();
     for policy in retaining_policies(&after, &affected, &hostnames) {
         lost.entry(policy).or_default();
     }
     for (policy, lost) in lost {
         let key = retained_key(&policy, &after);
-        let stored = after.retained.get(&key).map_or(&[][..], |own| &own.matches);
+        let stored = after
+            .retained
+            .get(&key)
+            .map_or(&[][..], |retained| &retained.matches);
         let is_written = affected.policies.contains(&policy);
         let matches = match after.policies.get(&policy) {
-            Some(own) => search.retain(own, is_written, stored, lost, context, &mut decision),
+            Some(current) => {
+                search.retain(current, is_written, stored, lost, context, &mut decision)
+            }
             None if is_written => {
                 if let Some(deleted) = before.policies.get(&policy) {
                     search.report_released(deleted, stored, &mut decision);
@@ -110,7 +118,7 @@ pub fn decide(
             };
             decision
                 .retained
-                .push((key, Some(spec).filter(|own| !own.matches.is_empty())));
+                .push((key, Some(spec).filter(|spec| !spec.matches.is_empty())));
         }
     }
 
@@ -134,7 +142,7 @@ pub fn decide(
     for policy in checked
         .iter()
         .filter_map(|key| after.policies.get(key))
-        .filter(|own| !own.checks.is_empty())
+        .filter(|policy| !policy.checks.is_empty())
     {
         for target in after.missing_targets(policy) {
             if search.is_missing_on_purpose(policy, target) {
@@ -169,11 +177,11 @@ fn retaining_policies(
     if affected.routes.is_empty() && affected.policies.is_empty() && !affected.has_listeners {
         return policies;
     }
-    let has_wildcard = hostnames.first().is_some_and(|own| own.starts_with('*'));
+    let has_wildcard = hostnames.first().is_some_and(|name| name.starts_with('*'));
     for retained in index.retained.values() {
-        let is_near = retained.matches.iter().any(|own| {
-            let hostname = &*own.requests.hostname;
-            own.awaits_target
+        let is_near = retained.matches.iter().any(|entry| {
+            let hostname = &*entry.requests.hostname;
+            entry.awaits_target
                 || has_wildcard
                 || hostname.starts_with('*')
                 || hostnames.contains(hostname)
@@ -239,8 +247,8 @@ impl<'a> Search<'a> {
         stored: &[RetainedMatch],
         decision: &mut Decision,
     ) {
-        for own in stored.iter().filter(|own| own.closed_on.is_some()) {
-            if let Ok(Served::Weaker { by, requests, .. }) = self.served(&own.requests, policy) {
+        for entry in stored.iter().filter(|entry| entry.closed_on.is_some()) {
+            if let Ok(Served::Weaker { by, requests, .. }) = self.served(&entry.requests, policy) {
                 decision
                     .losses
                     .insert(Loss::new(LossCause::PolicyChange, policy, &requests, by));
@@ -250,11 +258,12 @@ impl<'a> Search<'a> {
 
     /// Returns a match for each port that it belongs to after the change. It follows a port that is replaced, and a
     /// closed one also covers the ports that its gateway adds.
-    fn on_current_ports(&self, own: RetainedMatch) -> Vec<RetainedMatch> {
-        let (port, hostname) = (Arc::new(own.requests.port.clone()), &own.requests.hostname);
+    fn on_current_ports(&self, entry: RetainedMatch) -> Vec<RetainedMatch> {
+        let port = Arc::new(entry.requests.port.clone());
+        let hostname = &entry.requests.hostname;
         let is_kept = self.after.listener_for(&port, hostname).is_some();
         let mut all = Vec::new();
-        if (!is_kept || own.closed_on.is_some())
+        if (!is_kept || entry.closed_on.is_some())
             && let Some(old) = self.before.listener_for(&port, hostname)
             && let Some(parent) = self.after.parents.get(&old.owner)
         {
@@ -265,7 +274,7 @@ impl<'a> Search<'a> {
                     && covers(&new.hostname, hostname)
                     && self.before.listener_for(&new.port, hostname).is_none()
                 {
-                    let mut moved = own.clone();
+                    let mut moved = entry.clone();
                     moved.requests.port = (*new.port).clone();
                     all.push(moved);
                 }
@@ -279,7 +288,7 @@ impl<'a> Search<'a> {
             all.retain(|moved| moved.requests.port.number == port.number);
         }
         if is_kept || all.is_empty() {
-            all.push(own);
+            all.push(entry);
         }
         all
     }
@@ -306,23 +315,24 @@ impl<'a> Search<'a> {
             self.report_released(policy, stored, decision);
         }
         let mut candidates = stored.to_vec();
-        candidates.retain(|own| {
-            let is_current = own.closed_on.is_some() || context.now < own.since + UNSERVED_SECONDS;
-            !is_released && (lacks_target || is_current && !own.awaits_target)
+        candidates.retain(|entry| {
+            let is_current =
+                entry.closed_on.is_some() || context.now < entry.since + UNSERVED_SECONDS;
+            !is_released && (lacks_target || is_current && !entry.awaits_target)
         });
-        for own in &candidates {
-            if own.requests.kind != MatchKind::Listener && (own.closed_on.is_some() || lacks_target)
+        for entry in &candidates {
+            if entry.requests.kind != MatchKind::Listener
+                && (entry.closed_on.is_some() || lacks_target)
             {
                 decision.is_incomplete |= self
-                    .find_reopened(&own.requests, policy, &mut decision.losses)
+                    .find_reopened(&entry.requests, policy, &mut decision.losses)
                     .is_err();
             }
         }
-        let mut candidates = Vec::from_iter(
-            candidates
-                .into_iter()
-                .flat_map(|own| self.on_current_ports(own)),
-        );
+        let mut candidates: Vec<_> = candidates
+            .into_iter()
+            .flat_map(|entry| self.on_current_ports(entry))
+            .collect();
         let kept = candidates.len();
         for LostMatch {
             requests,
@@ -338,20 +348,22 @@ impl<'a> Search<'a> {
             }));
         }
 
-        let (mut retained, mut seen, mut unserved) = (Vec::new(), BTreeSet::new(), 0);
-        for (position, mut own) in candidates.into_iter().enumerate() {
-            if !seen.insert(serde_json::to_string(&own.requests).unwrap_or_default()) {
+        let mut retained = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut unserved = 0;
+        for (position, mut entry) in candidates.into_iter().enumerate() {
+            if !seen.insert(serde_json::to_string(&entry.requests).unwrap_or_default()) {
                 continue;
             }
-            match self.served(&own.requests, policy) {
+            match self.served(&entry.requests, policy) {
                 Ok(Served::WithPolicy) => continue,
                 Ok(Served::NotAll) => {
                     unserved += 1;
                     if unserved > MAX_UNSERVED || is_confirmed && position >= kept {
                         continue;
                     }
-                    if own.closed_on.take().is_some() {
-                        own.since = context.now;
+                    if entry.closed_on.take().is_some() {
+                        entry.since = context.now;
                     }
                 }
                 Ok(Served::Weaker {
@@ -359,8 +371,8 @@ impl<'a> Search<'a> {
                     by,
                     requests,
                 }) => {
-                    if own.closed_on.replace(gateway.clone()).is_none() {
-                        if !own.awaits_target || position < kept {
+                    if entry.closed_on.replace(gateway.clone()).is_none() {
+                        if !entry.awaits_target || position < kept {
                             decision.losses.insert(Loss::new(
                                 LossCause::Fallthrough,
                                 policy,
@@ -378,16 +390,16 @@ impl<'a> Search<'a> {
                     // Closing all that was not compared would let one costly route stop its whole gateway.
                     if lacks_target && !is_confirmed {
                         let listener = self.after.listener_for(
-                            &Arc::new(own.requests.port.clone()),
-                            &own.requests.hostname,
+                            &Arc::new(entry.requests.port.clone()),
+                            &entry.requests.hostname,
                         );
-                        own.closed_on = listener.map(|own| own.gateway.clone());
+                        entry.closed_on = listener.map(|listener| listener.gateway.clone());
                     } else if position >= kept {
                         continue;
                     }
                 }
             }
-            retained.push(own);
+            retained.push(entry);
         }
         retained
     }
@@ -400,16 +412,17 @@ impl<'a> Search<'a> {
                 .after
                 .listener_for(&Arc::new(requests.port.clone()), &requests.hostname);
             return Ok(
-                match listener.filter(|own| own.hostname == requests.hostname) {
+                match listener.filter(|listener| listener.hostname == requests.hostname) {
                     None => Served::NotAll,
-                    Some(own)
-                        if has_policy(self.after, own, policy) || is_decided(own.is_global) =>
+                    Some(listener)
+                        if has_policy(self.after, listener, policy)
+                            || is_decided(listener.is_global) =>
                     {
                         Served::WithPolicy
                     }
-                    Some(own) => Served::Weaker {
-                        gateway: &own.gateway,
-                        by: &own.owner,
+                    Some(listener) => Served::Weaker {
+                        gateway: &listener.gateway,
+                        by: &listener.owner,
                         requests: Box::new(requests.clone()),
                     },
                 },
@@ -422,7 +435,7 @@ impl<'a> Search<'a> {
                 && !self
                     .restrictions(self.after, other)?
                     .iter()
-                    .any(|own| own.is_like(policy))
+                    .any(|applied| applied.is_like(policy))
                 && let Some(shared) = self.taken(requests, None, other)?
             {
                 return Ok(Served::Weaker {
@@ -436,7 +449,7 @@ impl<'a> Search<'a> {
         let listener = self
             .after
             .listener_for(&Arc::new(requests.port.clone()), &requests.hostname);
-        if listener.is_some_and(|own| has_policy(self.after, own, policy))
+        if listener.is_some_and(|listener| has_policy(self.after, listener, policy))
             || self.is_covered(requests, policy)?
         {
             Ok(Served::WithPolicy)

@@ -107,9 +107,9 @@ impl RouteMatch {
 
 /// Orders the matches of one port as `torii_ir::Route::precedence` does before it breaks ties.
 pub(crate) fn compare_specificity(left: &Requests, right: &Requests) -> Ordering {
-    fn gateway_api_rank(own: &Requests) -> impl Ord {
-        let matcher = &own.matcher;
-        let path = match (own.kind, &matcher.path) {
+    fn gateway_api_rank(requests: &Requests) -> impl Ord {
+        let matcher = &requests.matcher;
+        let path = match (requests.kind, &matcher.path) {
             (MatchKind::GrpcRoute(service, method), _) => (0, service, method),
             (_, PathMatch::Exact(path)) => (2, path.len(), 0),
             (_, PathMatch::Regex(pattern)) => (1, pattern.len(), 0),
@@ -121,7 +121,7 @@ pub(crate) fn compare_specificity(left: &Requests, right: &Requests) -> Ordering
             matcher.headers.len(),
             matcher.query.len(),
         );
-        (specificity(&own.route_hostname), Reverse(conditions))
+        (specificity(&requests.route_hostname), Reverse(conditions))
     }
 
     if left.port.gateway.mesh.is_empty() {
@@ -164,8 +164,11 @@ impl Route {
         attachment: &Attachment<'_>,
     ) {
         let rule = Arc::new(rule);
-        let mut hostnames =
-            Vec::from_iter(attachment.hostnames.iter().filter_map(|own| normalize(own)));
+        let mut hostnames: Vec<_> = attachment
+            .hostnames
+            .iter()
+            .filter_map(|name| normalize(name))
+            .collect();
         if attachment.hostnames.is_empty() {
             hostnames.push("*".to_owned());
         }

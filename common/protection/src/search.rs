@@ -60,7 +60,7 @@ impl<'a> Search<'a> {
         self.spend(1)?;
         let mut near = index.near(requests, has_narrower_hosts);
         self.spend(near.len())?;
-        near.retain(|own| may_overlap(&own.requests.matcher, &requests.matcher));
+        near.retain(|entry| may_overlap(&entry.requests.matcher, &requests.matcher));
         Ok(near)
     }
 
@@ -68,12 +68,12 @@ impl<'a> Search<'a> {
     pub(crate) fn restrictions(
         &self,
         index: &'a ProtectionIndex,
-        own: &RouteMatch,
+        entry: &RouteMatch,
     ) -> Result<Vec<&'a Restriction>, TooComplex> {
-        let mut all = index.restrictions(own);
-        if !own.rule.merged_by.is_empty() {
-            for other in self.overlapping(index, &own.requests, false)? {
-                if other.rule.route != own.rule.route && is_merged(own, other) {
+        let mut all = index.restrictions(entry);
+        if !entry.rule.merged_by.is_empty() {
+            for other in self.overlapping(index, &entry.requests, false)? {
+                if other.rule.route != entry.rule.route && is_merged(entry, other) {
                     all.extend(index.restrictions(other));
                 }
             }
@@ -100,20 +100,20 @@ impl<'a> Search<'a> {
             shared.matcher = both[1].clone();
         }
         let mut proxy_tags = now.proxy_tags.clone();
-        for (key, value) in earlier.iter().flat_map(|own| &own.proxy_tags) {
+        for (key, value) in earlier.iter().flat_map(|entry| &entry.proxy_tags) {
             if proxy_tags
                 .insert(key.clone(), value.clone())
-                .is_some_and(|own| own != *value && own != "*" && value != "*")
+                .is_some_and(|known| known != *value && known != "*" && value != "*")
             {
                 return Ok(None);
             }
         }
         let mut taken = Vec::new();
-        for (index, own, is_earlier) in
+        for (index, entry, is_earlier) in
             [(self.after, Some(now), false), (self.before, earlier, true)]
         {
-            let Some(own) = own else { continue };
-            if !index.serves(own, hostname) {
+            let Some(entry) = entry else { continue };
+            if !index.serves(entry, hostname) {
                 return Ok(None);
             }
             for other in self.overlapping(index, &shared, false)? {
@@ -122,11 +122,11 @@ impl<'a> Search<'a> {
                     continue;
                 }
                 // Some of the names below a wildcard can have a virtual host without the other listener's routes.
-                if other.listener != own.listener && hostname.starts_with('*') {
+                if other.listener != entry.listener && hostname.starts_with('*') {
                     continue;
                 }
-                if other.precedes(own)
-                    && !is_merged(own, other)
+                if other.precedes(entry)
+                    && !is_merged(entry, other)
                     && implies_conditions(both, &other.requests.matcher)
                     && other
                         .proxy_tags
@@ -165,7 +165,7 @@ impl<'a> Search<'a> {
                 self.after
                     .restrictions(other)
                     .iter()
-                    .any(|own| own.is_like(policy))
+                    .any(|applied| applied.is_like(policy))
             };
             if covers(&other.requests.hostname, &requests.hostname)
                 && implies_conditions(both, &other.requests.matcher)
@@ -180,16 +180,16 @@ impl<'a> Search<'a> {
 
     fn has_path(&self, both: [&HttpMatch; 2], taken: &[&PathMatch]) -> Result<bool, TooComplex> {
         let mut steps = 0;
-        let found = has_path(both.map(|own| &own.path), taken, &mut steps);
+        let found = has_path(both.map(|matcher| &matcher.path), taken, &mut steps);
         self.spend(steps)?;
         Ok(found)
     }
 }
 
-fn is_merged(own: &RouteMatch, other: &RouteMatch) -> bool {
-    !own.rule.merged_by.is_empty()
-        && own.rule.merged_by == other.rule.merged_by
-        && own.listener == other.listener
-        && own.requests.route_hostname == other.requests.route_hostname
-        && (other.proxy_tags.is_empty() || other.proxy_tags == own.proxy_tags)
+fn is_merged(entry: &RouteMatch, other: &RouteMatch) -> bool {
+    !entry.rule.merged_by.is_empty()
+        && entry.rule.merged_by == other.rule.merged_by
+        && entry.listener == other.listener
+        && entry.requests.route_hostname == other.requests.route_hostname
+        && (other.proxy_tags.is_empty() || other.proxy_tags == entry.proxy_tags)
 }

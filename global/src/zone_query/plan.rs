@@ -32,9 +32,10 @@ impl PlanSource for ZoneQueryRouter {
         Box::pin(async move {
             let ProposedChange { before, after, .. } = change.clone();
             let find = move || after.map(|(after, batch)| added_problems(&before, &after, &batch));
-            let own = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, find);
-            let (own, mut effects) = tokio::join!(own, self.plan_in_all_zones(change, parameters));
-            effects.problems.extend(own?.into_iter().flatten());
+            let added = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, find);
+            let (added, mut effects) =
+                tokio::join!(added, self.plan_in_all_zones(change, parameters));
+            effects.problems.extend(added?.into_iter().flatten());
             Ok(effects)
         })
     }

@@ -249,7 +249,8 @@ impl XdsCache {
             }
             (content, accepted.resources())
         };
-        let (mut header, contact) = (self.header.clone(), self.contact().clone());
+        let mut header = self.header.clone();
+        let contact = self.contact().clone();
         header.version = contact.version;
         let write = tokio::task::spawn_blocking(move || {
             let bytes = header.encode(resources, contact.at.unwrap_or_else(Timestamp::now));

@@ -408,7 +408,8 @@ impl ApiObjects {
     ) {
         let new = change.decode::<RetainedMatches, _>(resource, identity);
         let versions = self.retained.put(key, new);
-        let [old, new] = versions.map(|own| own.map(|own| policy_key(&own.spec, &own.meta)));
+        let [old, new] =
+            versions.map(|version| version.map(|version| policy_key(&version.spec, &version.meta)));
         if let Some(policy) = old {
             self.retained_by_policy.remove(policy.clone(), key.clone());
             change.edge_policies.push(policy);

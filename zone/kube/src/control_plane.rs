@@ -73,12 +73,12 @@ pub(crate) struct ControlPlaneClient {
 
 impl ControlPlaneClient {
     fn new(target: &ControlPlaneTarget, via: &ConnectVia) -> Result<Self, String> {
-        let rest = RestClient::via(target, via).map_err(|error| error.summary())?;
-        // Kubernetes has stored the objects, so a refusal would reach nobody.
-        let rest = rest.with_unprotected(OnUnprotected::Close);
-        // Controllers retry with their own backoff. Everything that they write also exists in
-        // Kubernetes and would be written again, so they need not wait for a standby.
-        let rest = rest
+        let rest = RestClient::via(target, via)
+            .map_err(|error| error.summary())?
+            // Kubernetes has stored the objects, so a refusal would reach nobody.
+            .with_unprotected(OnUnprotected::Close)
+            // Controllers retry with their own backoff. Everything that they write also exists in
+            // Kubernetes and would be written again, so they need not wait for a standby.
             .with_retry_timeout(Duration::ZERO)
             .without_replica_wait();
         let leadership = Leadership::permanent();

@@ -52,7 +52,7 @@ fn plan_ingest(view: &View, transaction: &Transaction, protection: &Protection) 
     let mut metadata = fence_metadata(&transaction.fence_state);
     let stored = replica::fence_state(view)
         .ok()
-        .and_then(|own| own.checkpoint);
+        .and_then(|state| state.checkpoint);
     if stored
         .as_ref()
         .zip(transaction.fence_state.checkpoint.as_ref())

@@ -150,8 +150,12 @@ impl Admission for ProxyAdmission {
         first: &FirstRequest,
     ) -> Result<ProxyStream, Status> {
         let id = parse_node_id(&first.node_id, first.metadata.as_ref())?;
-        let served = served.filter(|_| check_token_subject(&token, &id).is_ok());
-        let version = served.as_ref().map_or("", |own| &own.version);
+        let served = if check_token_subject(&token, &id).is_ok() {
+            served
+        } else {
+            None
+        };
+        let version = served.as_ref().map_or("", |config| &config.version);
         let admitted = match served_config::check_version(&self.version(), version) {
             Ok(()) => self.admit_stream(id.clone(), token, first).await,
             Err(status) => Err(status),

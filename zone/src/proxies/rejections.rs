@@ -39,7 +39,8 @@ impl RejectedProxies {
             rejections.insert(id.clone(), (attempt, code, reason.to_owned()));
             changed
         });
-        let (rejections, id) = (self.clone(), id.clone());
+        let rejections = self.clone();
+        let id = id.clone();
         tokio::spawn(async move {
             tokio::time::sleep(TTL).await;
             rejections.expire(&id, attempt);

@@ -69,9 +69,9 @@ impl ListenerEdge {
         is_exempt: impl Fn(&Exemptions) -> bool,
     ) -> RulePolicies {
         let mut exempt = Vec::new();
-        for own in self.attached.iter().chain(&added) {
-            if own.level < PolicyLevel::Route && is_exempt(&own.policy.exemptions) {
-                exempt.push(own.clone());
+        for attached in self.attached.iter().chain(&added) {
+            if attached.level < PolicyLevel::Route && is_exempt(&attached.policy.exemptions) {
+                exempt.push(attached.clone());
             }
         }
         RulePolicies { added, exempt }
@@ -117,14 +117,14 @@ impl ListenerEdge {
         client::edit_headers(&self.client, port, host);
     }
 
-    /// Applies all policies to the matches of one route. `own` returns those of the rule with an index.
+    /// Applies all policies to the matches of one route. `policies_of` returns those of the rule with an index.
     /// `is_grpc` says whether the cluster of a Kuma route is that of a gRPC service. Returns the policies
     /// that need more than the listener's do.
     pub(crate) fn apply_to_route(
         &self,
         shared: &ListenerCombination,
         matches: &mut [ir::Route],
-        own: impl Fn(usize) -> RulePolicies,
+        policies_of: impl Fn(usize) -> RulePolicies,
         is_grpc: impl Fn(&str) -> bool,
         table: &str,
         report: &mut Diagnostics,
@@ -132,10 +132,11 @@ impl ListenerEdge {
         let (mut rules, mut needed) = (BTreeMap::new(), Vec::new());
         for route in matches {
             let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
-                let (own, combined) = (own(route.id.rule), &mut None);
-                let differs = !own.added.is_empty() || !own.exempt.is_empty();
+                let of_rule = policies_of(route.id.rule);
+                let combined = &mut None;
+                let differs = !of_rule.added.is_empty() || !of_rule.exempt.is_empty();
                 let combination = if differs {
-                    combined.insert(Combination::new(&own, self, shared.secure))
+                    combined.insert(Combination::new(&of_rule, self, shared.secure))
                 } else {
                     &shared.combination
                 };
@@ -312,7 +313,8 @@ pub(crate) fn for_stream<'a>(
     xds_name: &str,
     report: &mut Diagnostics,
 ) -> Result<Vec<AddressRule>, &'static str> {
-    let (attached, mut rules) = (Vec::from_iter(attached), Vec::new());
+    let attached: Vec<_> = attached.into_iter().collect();
+    let mut rules = Vec::new();
     let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
     for policy in attached.into_iter().map(|own| &*own.policy) {
         match (&policy.content, policy.kind) {

@@ -75,8 +75,8 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "RetainedMatches" => {
             &const {
                 [
-                    column("KIND", |own| text(&own["spec"]["policyKind"])),
-                    column("POLICY", |own| text(&own["spec"]["policyName"])),
+                    column("KIND", |retained| text(&retained["spec"]["policyKind"])),
+                    column("POLICY", |retained| text(&retained["spec"]["policyName"])),
                 ]
             }
         }

@@ -37,7 +37,7 @@ impl PlanEffects {
         let unknown = self
             .unknown
             .iter()
-            .map(|own| format!("zone {} was not checked: {}", own.zone, own.reason));
+            .map(|skipped| format!("zone {} was not checked: {}", skipped.zone, skipped.reason));
         problems.chain(unknown).collect()
     }
 

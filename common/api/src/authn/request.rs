@@ -219,9 +219,11 @@ fn on_unprotected(headers: &HeaderMap) -> Result<OnUnprotected, Problem> {
         OnUnprotected::Allow,
     ]
     .into_iter();
-    known.find(|own| value == own.as_str()).ok_or_else(|| {
-        Problem::bad_request("invalid header Torii-Unprotected: must be refuse, close or allow")
-    })
+    known
+        .find(|choice| value == choice.as_str())
+        .ok_or_else(|| {
+            Problem::bad_request("invalid header Torii-Unprotected: must be refuse, close or allow")
+        })
 }
 
 async fn read_body(body: Body) -> Result<Bytes, Problem> {

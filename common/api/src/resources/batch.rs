@@ -296,7 +296,8 @@ impl ParsedBatch {
         let document_count = entries.len();
         let (mut intents, mut indexes) = (Vec::new(), Vec::new());
         let (mut parameters, mut invalid_count) = (Vec::new(), 0);
-        let (mut warnings, mut skipped_restrictions) = (Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
+        let mut skipped_restrictions = Vec::new();
         for (index, entry) in entries.into_iter().enumerate() {
             match entry {
                 ParsedDocument::Resource(mut document) => {
@@ -347,7 +348,7 @@ impl ParsedBatch {
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
         if !intents
             .iter()
-            .any(|own| ROUTE_KINDS.contains(&own.key().kind.as_str()))
+            .any(|intent| ROUTE_KINDS.contains(&intent.key().kind.as_str()))
         {
             skipped_restrictions.clear();
         }

@@ -37,8 +37,11 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
     for key in &keys {
         authz::check_get(&permissions, key, view.get(key).map(|stored| &**stored))?;
     }
-    let stored = BTreeSet::from_iter(keys.into_iter().filter(|key| view.get(key).is_some()));
-    let intents = Vec::from_iter(stored.into_iter().map(WriteIntent::delete));
+    let stored: BTreeSet<_> = keys
+        .into_iter()
+        .filter(|key| view.get(key).is_some())
+        .collect();
+    let intents: Vec<_> = stored.into_iter().map(WriteIntent::delete).collect();
     let warnings = match write::admit(&request.api, &request.principal, &intents, None).await {
         Ok(admitted) => change_plan::warnings(&request, admitted).await,
         Err(error) => vec![format!(

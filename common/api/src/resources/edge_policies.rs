@@ -89,7 +89,7 @@ pub(crate) fn admit(
         return Ok(());
     }
     let mut violations = data_violations(resource, after);
-    if is_tenant && violations.is_empty() && stored.is_none_or(|own| own.spec != resource.spec) {
+    if is_tenant && violations.is_empty() && stored.is_none_or(|old| old.spec != resource.spec) {
         violations = namespace::proxy_operators(resource);
     }
     if violations.is_empty() {

@@ -61,7 +61,7 @@ impl Protection {
         if !is_stored
             && !changes
                 .iter()
-                .any(|own| RESTRICTION_KINDS.contains(&own.key.kind.as_str()))
+                .any(|change| RESTRICTION_KINDS.contains(&change.key.kind.as_str()))
         {
             *self.indexed.lock().unwrap_or_else(PoisonError::into_inner) = None;
             return Decision::default();
@@ -72,9 +72,10 @@ impl Protection {
         };
         let relevant = changes
             .iter()
-            .filter(|own| ProtectionIndex::kinds().any(|kind| kind == own.key.kind.as_str()));
-        let written =
-            Vec::from_iter(relevant.map(|own| (own.key.clone(), written(view, own, stamp))));
+            .filter(|change| ProtectionIndex::kinds().any(|kind| kind == change.key.kind.as_str()));
+        let written: Vec<_> = relevant
+            .map(|change| (change.key.clone(), written(view, change, stamp)))
+            .collect();
         if written.is_empty() {
             return Decision::default();
         }
@@ -96,13 +97,13 @@ impl Protection {
             let keys = view
                 .changed_since(&other)
                 .or_else(|| other.changed_since(view))?;
-            Some((index, Vec::from_iter(keys.into_iter().map(version))))
+            Some((index, keys.into_iter().map(version).collect::<Vec<_>>()))
         });
         let (mut index, changes) = known.unwrap_or_else(|| {
             let all = ProtectionIndex::kinds().flat_map(|kind| view.list(kind));
             (
                 ProtectionIndex::new(&self.mode),
-                all.map(|own| version(&own.key)).collect(),
+                all.map(|resource| version(&resource.key)).collect(),
             )
         });
         index.update(&changes);
@@ -151,7 +152,7 @@ fn written(view: &View, change: &Change, stamp: Stamp) -> Option<Arc<Resource>> 
     else {
         return None;
     };
-    let stored = view.get(&change.key).map(|own| own.created);
+    let stored = view.get(&change.key).map(|resource| resource.created);
     Some(Arc::new(Resource {
         key: change.key.clone(),
         labels: labels.clone(),
@@ -185,12 +186,16 @@ pub(crate) fn review(
     let decision = api
         .protection
         .decide(view, &proposal.changes, &is_confirmed);
-    let can_read = |key: &ResourceKey| view.get(key).is_none_or(|own| permissions.can_read(own));
+    let can_read = |key: &ResourceKey| {
+        view.get(key)
+            .is_none_or(|resource| permissions.can_read(resource))
+    };
     let can_close = choice == OnUnprotected::Close && delivery == Delivery::AtOnce;
     // Kubernetes has already stored what `torii-kube` writes.
     let is_forwarded = can_close && permissions.is_admin();
 
-    let (mut deliberate, mut side_effects) = (BTreeSet::new(), BTreeSet::new());
+    let mut deliberate = BTreeSet::new();
+    let mut side_effects = BTreeSet::new();
     for loss in &decision.losses {
         let mut line = if can_read(&loss.policy) {
             loss.to_string()
@@ -204,14 +209,18 @@ pub(crate) fn review(
             if can_read(&loss.served_by) {
                 line = format!("{line}, which {} would serve", loss.served_by);
             }
-            if is_fallthrough && view.get(&loss.policy).is_some_and(|own| !can_change(own)) {
+            if is_fallthrough
+                && view
+                    .get(&loss.policy)
+                    .is_some_and(|policy| !can_change(policy))
+            {
                 line += " (after your confirmation they answer 500, until the owner of the policy opens them)";
             }
             side_effects.insert(line);
         }
     }
-    let is_route = |own: &Change| {
-        ROUTE_KINDS.contains(&own.key.kind.as_str()) && matches!(own.op, Op::Put { .. })
+    let is_route = |change: &Change| {
+        ROUTE_KINDS.contains(&change.key.kind.as_str()) && matches!(change.op, Op::Put { .. })
     };
     if delivery == Delivery::Staged || proposal.changes.iter().any(is_route) {
         for (policy, cause) in &decision.missing_targets {
@@ -235,7 +244,7 @@ pub(crate) fn review(
         .changes
         .extend(api.protection.changes(view, decision.retained));
     let [deliberate, side_effects] = [deliberate, side_effects].map(|all| {
-        let mut lines = Vec::from_iter(all);
+        let mut lines: Vec<_> = all.into_iter().collect();
         truncate_list(&mut lines, |omitted| {
             format!("has {omitted} more such effects")
         });

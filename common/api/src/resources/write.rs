@@ -148,7 +148,7 @@ pub(crate) fn first_problem(error: BatchError) -> Problem {
 /// Returns the first error of a batch, with its resource and field in the text.
 pub(crate) fn describe(error: BatchError) -> Problem {
     let key = match &error {
-        BatchError::Intents(errors) => errors.first().map(|own| own.key.clone()),
+        BatchError::Intents(errors) => errors.first().map(|error| error.key.clone()),
         BatchError::Batch(_) => None,
     };
     let problem = first_problem(error);
@@ -212,12 +212,13 @@ pub(crate) async fn commit_all(
             let now = Timestamp::now();
             Admission { api, view, now }.superseded_by(principal, intents, owner)
         };
-        let planned = plan_authorized(api, principal, &view, intents, owner).and_then(|mut own| {
-            check_plain_write(api, &view, principal, &own.changes[..intents.len()])?;
-            protection::enforce(api, principal, &view, &mut own, Delivery::AtOnce)?;
-            own.changes.extend(superseded(&view));
-            Ok(own)
-        });
+        let planned =
+            plan_authorized(api, principal, &view, intents, owner).and_then(|mut draft| {
+                check_plain_write(api, &view, principal, &draft.changes[..intents.len()])?;
+                protection::enforce(api, principal, &view, &mut draft, Delivery::AtOnce)?;
+                draft.changes.extend(superseded(&view));
+                Ok(draft)
+            });
         let mut proposal = match planned {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.

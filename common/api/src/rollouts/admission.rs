@@ -97,12 +97,16 @@ impl Admission<'_> {
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
 
         let all = newest_first(view);
-        let repeated = repeated_rollout(view, &all, &new, &documents);
-        let repeated =
-            repeated.filter(|own| own.has_same_source(&new) || self.is_shared(principal, own));
+        let repeated = repeated_rollout(view, &all, &new, &documents)
+            .filter(|earlier| earlier.has_same_source(&new) || self.is_shared(principal, earlier));
         let replaced = self.replaced_keys(principal, request.owner);
-        let mut keys = BTreeSet::from_iter(intents.iter().map(WriteIntent::key).chain(&replaced));
-        let (mut rollout, mut outcome) = (None, Outcome::Unchanged);
+        let mut keys: BTreeSet<_> = intents
+            .iter()
+            .map(WriteIntent::key)
+            .chain(&replaced)
+            .collect();
+        let mut rollout = None;
+        let mut outcome = Outcome::Unchanged;
         if let Some(repeated) = repeated {
             for key in repeated.keys() {
                 keys.remove(key);
@@ -250,7 +254,7 @@ impl Admission<'_> {
         let keys = self.api.keys.load();
         let principal = Principal::rollout_author(name, &author.groups, &author.token_id, &keys);
         principal
-            .map(|own| own.with_unprotected(author.on_unprotected))
+            .map(|principal| principal.with_unprotected(author.on_unprotected))
             .ok_or_else(|| {
                 Problem::conflict(format!(
                     "the token with which user {name} started it is revoked"

@@ -33,7 +33,7 @@ pub(super) fn repeated_rollout<'a>(
     let has_document = |document: &Document| {
         newest
             .get(&document.key)
-            .is_some_and(|own| std::ptr::eq(*own, earlier))
+            .is_some_and(|rollout| std::ptr::eq(*rollout, earlier))
             && earlier.has_change(view, document)
     };
     let is_repeated = ![RolloutPhase::Completed, RolloutPhase::Superseded]

@@ -94,13 +94,15 @@ impl RolloutReconciler {
         let current = AdmittedAttempt {
             name: status.name.clone(),
             attempt: status.attempt,
-            newest_restriction: restrictions.map(|own| own.modified.revision).max(),
+            newest_restriction: restrictions
+                .map(|resource| resource.modified.revision)
+                .max(),
         };
         // Nothing that runs under the lock panics.
         let mut admitted = self.admitted.lock().unwrap_or_else(PoisonError::into_inner);
         if !admitted
             .as_ref()
-            .is_some_and(|(attempt, own)| *attempt == current && Arc::ptr_eq(own, &policy))
+            .is_some_and(|(attempt, roles)| *attempt == current && Arc::ptr_eq(roles, &policy))
         {
             admission.complete(rollout)?;
             *admitted = Some((current, policy));

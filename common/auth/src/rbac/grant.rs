@@ -163,13 +163,18 @@ impl Grant {
             grant
                 .scopes()
                 .iter()
-                .flat_map(|own| &own.namespaces)
-                .any(|own| own != "*")
+                .flat_map(|scope| &scope.namespaces)
+                .any(|namespace| namespace != "*")
         };
         let is_shared =
-            |name: &&String| scopes().all(|own| is_within(&own.namespaces, Some(name), covers));
-        let shared = scopes().flat_map(|own| &own.namespaces).find(is_shared)?;
-        let mut hostnames = other.scopes().into_iter().flat_map(|own| &own.hostnames);
+            |name: &&String| scopes().all(|scope| is_within(&scope.namespaces, Some(name), covers));
+        let shared = scopes()
+            .flat_map(|scope| &scope.namespaces)
+            .find(is_shared)?;
+        let mut hostnames = other
+            .scopes()
+            .into_iter()
+            .flat_map(|scope| &scope.hostnames);
         let is_divided = self.kinds(AccessVerb::Create) & policies != 0
             && other.kinds(AccessVerb::Create) & routes != 0
             && is_team(self)

@@ -200,17 +200,21 @@ impl AccessPolicy {
         let policies =
             kind_set(|kind| torii_resource::edge::policy_kind(kind.descriptor.name).is_some());
         let routes = kind_set(|kind| kind.descriptor.name.ends_with("Route"));
-        let grants = || self.bindings.values().flat_map(|own| own.grants.iter());
+        let grants = || {
+            self.bindings
+                .values()
+                .flat_map(|binding| binding.grants.iter())
+        };
         let is_role = key.kind.as_str() == AccessRole::DESCRIPTOR.name;
-        for own in
-            grants().filter(|own| **(if is_role { &own.role } else { &own.binding }) == *key.name)
+        for grant in grants()
+            .filter(|grant| **(if is_role { &grant.role } else { &grant.binding }) == *key.name)
         {
-            for other in grants().filter(|other| other.binding != own.binding) {
-                let found = own
+            for other in grants().filter(|other| other.binding != grant.binding) {
+                let found = grant
                     .divides_namespace(other, policies, routes)
-                    .or_else(|| other.divides_namespace(own, policies, routes));
+                    .or_else(|| other.divides_namespace(grant, policies, routes));
                 if let Some(namespace) = found {
-                    return Some((namespace, [&own.binding, &other.binding]));
+                    return Some((namespace, [&grant.binding, &other.binding]));
                 }
             }
         }

@@ -59,7 +59,10 @@ pub(super) fn for_preview(dry_run: Builder) -> Builder {
 }
 
 fn lacks(error: &ConsoleError, header: &str) -> bool {
-    error.fields.iter().any(|own| own.field == header)
+    error
+        .fields
+        .iter()
+        .any(|parameter| parameter.field == header)
 }
 
 /// Returns whether a write failed for lack of a confirmation.

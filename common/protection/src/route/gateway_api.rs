@@ -13,29 +13,38 @@ use crate::listener::{Listener, Selection};
 
 impl Route {
     pub(super) fn read_gateway_api(&mut self, meta: &SourceMeta, index: &ProtectionIndex) {
-        let (spec, mut rules) = (&self.resource.spec, Vec::new());
+        let spec = &self.resource.spec;
+        let mut rules = Vec::new();
         let (parents, hostnames) = match meta.key.kind.as_str() {
             "HTTPRoute" => {
                 let route = api::HTTPRoute::decode(spec).unwrap_or_default();
-                for own in route
+                for rule_spec in route
                     .rules
                     .unwrap_or_else(|| vec![api::HttpRule::default()])
                 {
-                    let valid = or_any(own.matches).filter_map(|spec| matches::http(0, &spec).ok());
+                    let valid =
+                        or_any(rule_spec.matches).filter_map(|spec| matches::http(0, &spec).ok());
                     let matchers = valid.map(|found| (MatchKind::HttpRoute, found.matcher));
-                    rules.push((rule(meta, own.name, &own.filters), Vec::from_iter(matchers)));
+                    rules.push((
+                        rule(meta, rule_spec.name, &rule_spec.filters),
+                        matchers.collect::<Vec<_>>(),
+                    ));
                 }
                 (route.parent_refs, route.hostnames)
             }
             "GRPCRoute" => {
                 let route = api::GRPCRoute::decode(spec).unwrap_or_default();
-                for own in route.rules {
-                    let valid = or_any(own.matches).filter_map(|spec| matches::grpc(0, &spec).ok());
+                for rule_spec in route.rules {
+                    let valid =
+                        or_any(rule_spec.matches).filter_map(|spec| matches::grpc(0, &spec).ok());
                     let matchers = valid.map(|found| {
                         let (service, method) = found.grpc_lengths;
                         (MatchKind::GrpcRoute(service, method), found.matcher)
                     });
-                    rules.push((rule(meta, own.name, &own.filters), Vec::from_iter(matchers)));
+                    rules.push((
+                        rule(meta, rule_spec.name, &rule_spec.filters),
+                        matchers.collect::<Vec<_>>(),
+                    ));
                 }
                 (route.parent_refs, route.hostnames)
             }
@@ -47,7 +56,7 @@ impl Route {
                 } else {
                     MatchKind::Connections
                 };
-                let name = route.rules.into_iter().next().and_then(|own| own.name);
+                let name = route.rules.into_iter().next().and_then(|first| first.name);
                 rules.push((rule(meta, name, &[]), vec![(kind, ANY)]));
                 (route.parent_refs, route.hostnames)
             }
@@ -61,10 +70,12 @@ impl Route {
             for listener in index
                 .parent(reference, meta)
                 .into_iter()
-                .flat_map(|own| &own.listeners)
+                .flat_map(|parent| &parent.listeners)
             {
                 if attaches(meta, reference, listener, index)
-                    && !listeners.iter().any(|(own, _)| Arc::ptr_eq(own, listener))
+                    && !listeners
+                        .iter()
+                        .any(|(known, _)| Arc::ptr_eq(known, listener))
                 {
                     listeners.push((listener, Tags::default()));
                 }
@@ -93,7 +104,7 @@ fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rul
         let reference = filter
             .extension_ref
             .as_ref()
-            .filter(|own| own.group == api::EDGE_GROUP)?;
+            .filter(|reference| reference.group == api::EDGE_GROUP)?;
         let mut name = NamespacedName::new(&meta.name.namespace, &reference.name).resource_name();
         if meta.is_global {
             name = api::copy_name(&name);
@@ -108,7 +119,9 @@ fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rul
         namespace: Some(meta.name.namespace.clone()),
         name,
         filters: policies.collect(),
-        is_redirect: filters.iter().any(|own| own.r#type == "RequestRedirect"),
+        is_redirect: filters
+            .iter()
+            .any(|filter| filter.r#type == "RequestRedirect"),
         ..Rule::new(
             meta,
             TieBreak::GatewayApi(meta.created, meta.name.to_string()),
@@ -140,8 +153,10 @@ fn attaches(
         && reference
             .section_name
             .as_ref()
-            .is_none_or(|own| own == name)
-        && reference.port.is_none_or(|own| own == listener.port.number)
-        && (allowed.kinds.is_empty() || allowed.kinds.iter().any(|own| own.kind == kind))
+            .is_none_or(|section| section == name)
+        && reference
+            .port
+            .is_none_or(|port| port == listener.port.number)
+        && (allowed.kinds.is_empty() || allowed.kinds.iter().any(|entry| entry.kind == kind))
         && index.selects(allowed.namespaces.as_ref(), "Same", namespace, route)
 }

@@ -33,7 +33,8 @@ impl Route {
                 true
             }));
         }
-        listeners.retain(|(own, _)| own.is_http() == matches!(conf, Some(RouteConf::Http(_))));
+        listeners
+            .retain(|(listener, _)| listener.is_http() == matches!(conf, Some(RouteConf::Http(_))));
         let tie_break = TieBreak::MeshGatewayRoute(self.resource.created, meta.key.name.clone());
         let Some(RouteConf::Http(http)) = conf else {
             let attachment = Attachment {
@@ -56,21 +57,21 @@ impl Route {
                 is_redirect: spec
                     .filters
                     .iter()
-                    .any(|own| matches!(own.filter, Some(Filter::Redirect(_)))),
+                    .any(|filter| matches!(filter.filter, Some(Filter::Redirect(_)))),
                 ..Rule::new(meta, tie_break.clone())
             };
             let matchers = spec
                 .matches
                 .iter()
-                .map(|own| (MatchKind::MeshGatewayRoute, HttpMatch::from(own)));
-            self.add_rule(rule, &Vec::from_iter(matchers), &attachment);
+                .map(|matcher| (MatchKind::MeshGatewayRoute, HttpMatch::from(matcher)));
+            self.add_rule(rule, &matchers.collect::<Vec<_>>(), &attachment);
         }
     }
 
     pub(super) fn read_mesh_http_route(&mut self, meta: &SourceMeta, index: &ProtectionIndex) {
         let kind = registry::by_name(meta.key.kind.as_str());
         let policy = kind.and_then(|kind| kind.decode_target_ref_policy(&self.resource));
-        let Some(policy) = policy.filter(|own| !own.is_shadow()) else {
+        let Some(policy) = policy.filter(|policy| !policy.is_shadow()) else {
             return;
         };
         let mut listeners = select(
@@ -79,14 +80,14 @@ impl Route {
             &policy.target.tags,
             |gateway, tags| selects(&policy, gateway, tags),
         );
-        listeners.retain(|(own, _)| own.is_http());
+        listeners.retain(|(listener, _)| listener.is_http());
         let items = policy
             .spec::<MeshHTTPRoute>()
             .into_iter()
             .flat_map(|spec| &spec.to);
         for (position, item) in items
             .enumerate()
-            .filter(|(_, own)| own.target_ref.kind == TargetKind::Mesh)
+            .filter(|(_, item)| item.target_ref.kind == TargetKind::Mesh)
         {
             let attachment = Attachment {
                 listeners: &listeners,
@@ -100,18 +101,18 @@ impl Route {
                         .filters
                         .iter()
                         .flatten()
-                        .any(|own| own.request_redirect.is_some()),
+                        .any(|filter| filter.request_redirect.is_some()),
                     merged_by: spec.matches.iter().map(HttpMatch::from).collect(),
                     ..Rule::new(
                         meta,
                         TieBreak::MeshHttpRoute(Reverse((policy.rank().clone(), position))),
                     )
                 };
-                let matchers = rule
+                let matchers: Vec<_> = rule
                     .merged_by
                     .iter()
-                    .map(|own| (MatchKind::MeshHttpRoute, own.clone()));
-                let matchers = Vec::from_iter(matchers);
+                    .map(|matcher| (MatchKind::MeshHttpRoute, matcher.clone()))
+                    .collect();
                 self.add_rule(rule, &matchers, &attachment);
             }
         }
@@ -127,7 +128,7 @@ fn selects(policy: &TargetRefPolicy, gateway: &str, tags: &Tags) -> bool {
     let identity = ResourceIdentity {
         name: String::new(),
         labels: namespace
-            .map(|own| (label::NAMESPACE.to_owned(), own.to_owned()))
+            .map(|name| (label::NAMESPACE.to_owned(), name.to_owned()))
             .into_iter()
             .collect(),
     };
@@ -155,7 +156,7 @@ fn select<'a>(
     for parent in index.mesh_gateways(mesh) {
         let is_listener_tag = |key: &str| {
             let mut all = parent.listeners.iter();
-            all.any(|own| matches!(&own.selection, Selection::Kuma { tags, .. } if tags.contains_key(key)))
+            all.any(|listener| matches!(&listener.selection, Selection::Kuma { tags, .. } if tags.contains_key(key)))
         };
         for listener in &parent.listeners {
             let Selection::Kuma {
@@ -173,12 +174,12 @@ fn select<'a>(
                 needed.retain(|key, value| {
                     known
                         .get(key)
-                        .is_none_or(|own| value != "*" && own != value)
+                        .is_none_or(|actual| value != "*" && actual != value)
                 });
                 let is_possible = needed.keys().all(|key| {
                     known
                         .get(key)
-                        .map_or_else(|| !is_listener_tag(key), |own| own == "*")
+                        .map_or_else(|| !is_listener_tag(key), |actual| actual == "*")
                 });
                 // A route must not choose the namespace of its proxies.
                 known.extend(needed.clone().into_iter().filter(|(key, _)| key != SERVICE));

@@ -252,13 +252,13 @@ impl Exemptions {
     /// Reads those of a policy in `namespace`.
     pub fn of(spec: &PolicySpec, namespace: &str) -> Self {
         let mut routes = match spec {
-            PolicySpec::Authentication(own) => own.exempt_routes.clone(),
-            PolicySpec::Authorization(own) => own.exempt_routes.clone(),
-            PolicySpec::BodyLimit(own) => own.exempt_routes.clone(),
-            PolicySpec::RateLimit(own) => own.exempt_routes.clone(),
+            PolicySpec::Authentication(policy) => policy.exempt_routes.clone(),
+            PolicySpec::Authorization(policy) => policy.exempt_routes.clone(),
+            PolicySpec::BodyLimit(policy) => policy.exempt_routes.clone(),
+            PolicySpec::RateLimit(policy) => policy.exempt_routes.clone(),
             _ => Vec::new(),
         };
-        for route in routes.iter_mut().filter(|own| api::is_kind(&own.kind)) {
+        for route in routes.iter_mut().filter(|route| api::is_kind(&route.kind)) {
             let namespace = route.namespace.as_deref().unwrap_or(namespace);
             route.name = NamespacedName::new(namespace, &route.name).resource_name();
         }
@@ -267,10 +267,10 @@ impl Exemptions {
 
     /// Returns whether a rule of the route with this kind and stored name is exempt.
     pub fn contains(&self, kind: &str, name: &str, rule: Option<&str>) -> bool {
-        self.0.iter().any(|own| {
-            own.kind == kind
-                && own.name == api::original_name(kind, name)
-                && (own.section_name.is_none() || own.section_name.as_deref() == rule)
+        self.0.iter().any(|route| {
+            route.kind == kind
+                && route.name == api::original_name(kind, name)
+                && (route.section_name.is_none() || route.section_name.as_deref() == rule)
         })
     }
 }
@@ -282,7 +282,7 @@ pub(super) fn check_exempt_routes(
 ) {
     let reason = format_args!("must have at most {MAX_EXEMPT_ROUTES} entries");
     checker.reject_if(routes.len() > MAX_EXEMPT_ROUTES, "exemptRoutes", reason);
-    let has_gateway = targets.iter().any(|own| !own.kind.ends_with("Route"));
+    let has_gateway = targets.iter().any(|target| !target.kind.ends_with("Route"));
     let reason = "needs a Gateway, ListenerSet or MeshGateway in targetRefs";
     checker.reject_if(!routes.is_empty() && !has_gateway, "exemptRoutes", reason);
     checker.each("exemptRoutes", routes, |route, checker| {

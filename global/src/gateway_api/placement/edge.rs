@@ -62,16 +62,16 @@ impl EdgePlacement {
         }
         for stored in view.list(RetainedMatches::DESCRIPTOR.name) {
             let retained = RetainedMatches::decode(&stored.spec).unwrap_or_default();
-            let own = retained
+            let retained_on: BTreeSet<_> = retained
                 .matches
                 .iter()
-                .map(|own| Ancestor::of(&own.requests.port.gateway));
-            let own = BTreeSet::from_iter(own);
+                .map(|entry| Ancestor::of(&entry.requests.port.gateway))
+                .collect();
             beyond_targets
                 .entry(retained.policy())
                 .or_default()
-                .extend(own.iter().cloned());
-            placement.ancestors.insert(stored.key.clone(), own);
+                .extend(retained_on.iter().cloned());
+            placement.ancestors.insert(stored.key.clone(), retained_on);
         }
         for object in objects() {
             if edge::policy_kind(object.key.kind.as_str()).is_some() {

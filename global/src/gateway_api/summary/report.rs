@@ -20,22 +20,22 @@ pub(crate) fn added_problems(before: &View, after: &View, batch: &Batch) -> Vec<
         ..Summary::default()
     });
     let changed = (old.placement == new.placement)
-        .then(|| batch.changes.iter().map(|own| &own.key).collect());
+        .then(|| batch.changes.iter().map(|change| &change.key).collect());
     let mut added = Vec::new();
     for key in new.changed_objects(after, changed) {
-        let mut own = new.own_problems(after.get(&key));
-        if !own.is_empty() {
+        let mut problems = new.own_problems(after.get(&key));
+        if !problems.is_empty() {
             let known = old.own_problems(before.get(&key));
-            own.retain(|problem| !known.contains(problem));
+            problems.retain(|problem| !known.contains(problem));
         }
-        added.extend(own);
+        added.extend(problems);
     }
     added
 }
 
 impl Summary {
     fn own_problems(&mut self, resource: Option<&Arc<Resource>>) -> Vec<ReportedProblem> {
-        let Some(id) = resource.map(|own| self.insert(own)) else {
+        let Some(id) = resource.map(|stored| self.insert(stored)) else {
             return Vec::new();
         };
         self.reference_problems(&id, &self.objects[&id])

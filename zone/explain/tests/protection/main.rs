@@ -23,7 +23,7 @@ fn with_admin(api: &'static str) -> Zone {
 
 fn causes(decision: &Decision) -> Vec<LossCause> {
     assert!(!decision.is_incomplete);
-    decision.losses.iter().map(|own| own.cause).collect()
+    decision.losses.iter().map(|loss| loss.cause).collect()
 }
 
 #[test]
@@ -284,14 +284,18 @@ fn no_request_opens_or_closes_unreported() {
     let urls = ["a.com", "b.com", "c.org"]
         .map(|host| ["/", "/a", "/a/b", "/a/c", "/ab"].map(|path| format!("{host}{path}")))
         .concat();
-    let (mut closed, mut failures) = (0, Vec::new());
+    let mut closed = 0;
+    let mut failures = Vec::new();
     for (api, seed) in APIS
         .into_iter()
         .flat_map(|api| (0..seeds).map(move |seed| (api, seed)))
     {
-        let (mut zone, mut random) = (Zone::new(api), SmallRng::seed_from_u64(seed));
+        let mut zone = Zone::new(api);
+        let mut random = SmallRng::seed_from_u64(seed);
         let mut pick = |choices: &'static str| {
-            *Vec::from_iter(choices.split('|'))
+            *choices
+                .split('|')
+                .collect::<Vec<_>>()
                 .choose(&mut random)
                 .unwrap()
         };
@@ -299,7 +303,7 @@ fn no_request_opens_or_closes_unreported() {
             "policy first one; policy second {}",
             pick("two|edge#private|edge three")
         ));
-        let mut before = Vec::from_iter(urls.iter().map(|url| zone.status(url)));
+        let mut before: Vec<_> = urls.iter().map(|url| zone.status(url)).collect();
         for _ in 0..12 {
             let change = match pick("route|route|route|route|-route|gateway") {
                 "gateway" => format!(
@@ -317,13 +321,13 @@ fn no_request_opens_or_closes_unreported() {
             };
             let mut next = zone.clone();
             let causes = causes(&next.write(&change));
-            let after = Vec::from_iter(urls.iter().map(|url| next.status(url)));
+            let after: Vec<_> = urls.iter().map(|url| next.status(url)).collect();
             // A gateway's policy also refuses the requests that match no route.
             zone.write("-policy first; -policy second");
             for (index, url) in urls.iter().enumerate() {
                 let is_reported = match (before[index], after[index]) {
                     (403 | 500, 200) => {
-                        causes.iter().any(|own| *own != LossCause::Fallthrough)
+                        causes.iter().any(|cause| *cause != LossCause::Fallthrough)
                             || zone.status(url) != 200
                     }
                     // A request whose own route has gone can fall to a match that is closed already.

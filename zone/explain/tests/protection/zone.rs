@@ -67,7 +67,7 @@ impl Zone {
                 created: self
                     .resources
                     .get(&parsed.key)
-                    .map_or(stamp, |own| own.created),
+                    .map_or(stamp, |stored| stored.created),
                 modified: stamp,
                 key: parsed.key.clone(),
                 labels: parsed.labels,
@@ -98,7 +98,7 @@ impl Zone {
         }
         for (key, resource) in changes.clone() {
             self.resources.remove(&key);
-            self.resources.extend(resource.map(|own| (key, own)));
+            self.resources.extend(resource.map(|stored| (key, stored)));
         }
         self.protection.update(&changes);
         self.index.apply(changes);
@@ -107,12 +107,12 @@ impl Zone {
 
     /// Forgets everything but the resources.
     pub(crate) fn restart(&mut self) {
-        let all = Vec::from_iter(
-            self.resources
-                .clone()
-                .into_iter()
-                .map(|(key, own)| (key, Some(own))),
-        );
+        let all: Vec<_> = self
+            .resources
+            .clone()
+            .into_iter()
+            .map(|(key, stored)| (key, Some(stored)))
+            .collect();
         self.protection = ProtectionIndex::new(&Mode::Zone(String::new()));
         self.protection.update(&all);
         self.index = Index::new("").with_placeholders();
@@ -153,7 +153,8 @@ impl Zone {
     /// - `route NAME HOSTNAME PATH [RULE]`
     /// - `policy NAME TARGET[#SECTION] [EXEMPT_ROUTE]`, which refuses everyone. The gateway is called `edge`.
     pub(crate) fn document(&self, text: &str) -> String {
-        let (words, is_kuma) = (Vec::from_iter(text.split(' ')), self.api != "HTTPRoute");
+        let words: Vec<_> = text.split(' ').collect();
+        let is_kuma = self.api != "HTTPRoute";
         let word = |index: usize, default| words.get(index).copied().unwrap_or(default);
         let document = match words[0] {
             "gateway" => gateway(&words[1..], is_kuma),
@@ -170,11 +171,11 @@ impl Zone {
                     _ if is_kuma => target["tags"] = json!({"listener": section}),
                     _ => target["sectionName"] = section.into(),
                 }
-                let exempt = Vec::from_iter(
-                    words
-                        .get(3)
-                        .map(|name| json!({"kind": self.api, "name": name})),
-                );
+                let exempt: Vec<_> = words
+                    .get(3)
+                    .map(|name| json!({"kind": self.api, "name": name}))
+                    .into_iter()
+                    .collect();
                 let spec = json!({"targetRefs": [target], "exemptRoutes": exempt, "sourceIPs": {"deny": ["0.0.0.0/0"]}});
                 json!({"type": "AuthorizationPolicy", "name": format!("{}.ns", words[1]), "spec": spec})
             }
@@ -184,7 +185,7 @@ impl Zone {
     }
 
     fn route(&self, name: &str, hostname: &str, path: &str, rule: &str) -> Value {
-        let hostnames = Vec::from_iter((hostname != "*").then_some(hostname));
+        let hostnames: Vec<_> = (hostname != "*").then_some(hostname).into_iter().collect();
         let (kind, legacy_kind, value) = match path.split_at(1) {
             ("=", path) => ("Exact", "EXACT", path),
             ("~", pattern) => ("RegularExpression", "REGEX", pattern),
@@ -215,19 +216,22 @@ fn selectors() -> Value {
 }
 
 fn gateway(listeners: &[&str], is_kuma: bool) -> Value {
-    let listeners = Vec::from_iter(listeners.iter().map(|text| {
-        let (name, hostname) = text.split_once('=').unwrap();
-        let mut listener = json!({"port": 80, "protocol": "HTTP"});
-        if hostname != "*" {
-            listener["hostname"] = hostname.into();
-        }
-        if is_kuma {
-            listener["tags"] = json!({"listener": name});
-        } else {
-            listener["name"] = name.into();
-        }
-        listener
-    }));
+    let listeners = listeners
+        .iter()
+        .map(|text| {
+            let (name, hostname) = text.split_once('=').unwrap();
+            let mut listener = json!({"port": 80, "protocol": "HTTP"});
+            if hostname != "*" {
+                listener["hostname"] = hostname.into();
+            }
+            if is_kuma {
+                listener["tags"] = json!({"listener": name});
+            } else {
+                listener["name"] = name.into();
+            }
+            listener
+        })
+        .collect::<Vec<_>>();
     if is_kuma {
         json!({"type": "MeshGateway", "name": "edge", "selectors": selectors(), "conf": {"listeners": listeners}})
     } else {

@@ -37,8 +37,8 @@ impl ClosedRequests {
         let mut by_gateway: BTreeMap<ResourceKey, Vec<Requests>> = BTreeMap::new();
         let keys = objects.retained_by_policy.get(&source.resource.key());
         for retained in keys.filter_map(|key| objects.retained.get(key)) {
-            for own in &retained.spec.matches {
-                let gateway = match own.closed_on.clone() {
+            for entry in &retained.spec.matches {
+                let gateway = match entry.closed_on.clone() {
                     None => continue,
                     Some(key) if key.mesh.is_empty() => stored_key(key, &retained.meta),
                     Some(key) => key,
@@ -46,7 +46,7 @@ impl ClosedRequests {
                 by_gateway
                     .entry(gateway)
                     .or_default()
-                    .push(own.requests.clone());
+                    .push(entry.requests.clone());
             }
         }
         let all = by_gateway.into_iter().map(|(gateway, requests)| Self {
@@ -60,19 +60,19 @@ impl ClosedRequests {
     /// Returns what a listener with this port and normalized hostname must close, if anything.
     pub fn attach(&self, port: u32, hostname: &str) -> Option<AttachedPolicy> {
         let mut requests = self.requests.clone();
-        requests.retain(|own| own.port.number == port && covers(hostname, &own.hostname));
+        requests.retain(|entry| entry.port.number == port && covers(hostname, &entry.hostname));
         let is_whole =
-            |own: &Requests| matches!(own.kind, MatchKind::Listener | MatchKind::Connections);
+            |entry: &Requests| matches!(entry.kind, MatchKind::Listener | MatchKind::Connections);
         let content = if requests
             .iter()
-            .any(|own| is_whole(own) && own.hostname == hostname)
+            .any(|entry| is_whole(entry) && entry.hostname == hostname)
         {
             Err(PolicyFailure {
                 message: "it has lost its target on this listener: see its status".to_owned(),
                 is_pending: false,
             })
         } else {
-            requests.retain(|own| !is_whole(own));
+            requests.retain(|entry| !is_whole(entry));
             if requests.is_empty() {
                 return None;
             }
@@ -96,15 +96,19 @@ impl ClosedRequests {
     }
 
     pub(crate) fn failure(&self) -> ApiFailure {
-        let names = BTreeSet::from_iter(self.requests.iter().map(ToString::to_string));
+        let names: BTreeSet<_> = self.requests.iter().map(ToString::to_string).collect();
         let more = if names.len() > MAX_NAMED {
             " and more"
         } else {
             ""
         };
-        let names = Vec::from_iter(names.into_iter().take(MAX_NAMED)).join(", ");
+        let listed = names
+            .into_iter()
+            .take(MAX_NAMED)
+            .collect::<Vec<_>>()
+            .join(", ");
         let message = format!(
-            "the requests to {names}{more} are closed, because a route without this policy would serve them: restore the target or correct targetRefs. To open them, give the policy's label {ALLOW_UNPROTECTED} a new value"
+            "the requests to {listed}{more} are closed, because a route without this policy would serve them: restore the target or correct targetRefs. To open them, give the policy's label {ALLOW_UNPROTECTED} a new value"
         );
         ApiFailure::new("RequestsClosed", message)
     }

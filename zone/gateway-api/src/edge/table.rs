@@ -48,7 +48,7 @@ impl CheckedEdgePolicy {
     /// Returns the keys of its targets, and of the gateways on which it closes requests.
     fn affected_keys(&self) -> impl Iterator<Item = ResourceKey> {
         let targets = self.allowed_targets().map(|target| self.stored_key(target));
-        targets.chain(self.closed.iter().map(|own| own.gateway.clone()))
+        targets.chain(self.closed.iter().map(|closed| closed.gateway.clone()))
     }
 
     /// Returns the conditions for one ancestor. `failure` is a fault of the targets that lead to it.
@@ -185,7 +185,7 @@ impl EdgePolicyTable {
             .get(gateway)
             .filter_map(|key| self.by_key.get(key));
         let closed = policies.flat_map(|policy| &policy.closed);
-        closed.filter(move |own| own.gateway == *gateway)
+        closed.filter(move |requests| requests.gateway == *gateway)
     }
 
     /// Returns the keys of the policies that name an object.

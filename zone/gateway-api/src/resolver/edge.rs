@@ -81,7 +81,7 @@ impl GatewayResolver {
         let mut reader = ObjectReader::new(&self.objects);
         let mut policies = GatewayPolicies::default();
         if let Some(gateway) = self.gateways.get(name)
-            && let Some(own) = gateway.owners.first()
+            && let Some(root) = gateway.owners.first()
         {
             policies.challenges = GatewayChallenges::new(gateway, &mut reader);
             reader.inputs.extend(
@@ -95,8 +95,8 @@ impl GatewayResolver {
                 policies: &self.policies,
                 edge: &self.edge,
                 mesh: (mesh, &mut self.mesh_lookups),
-                route: &own.meta,
-                parents: &[&gateway.parent(own)],
+                route: &root.meta,
+                parents: &[&gateway.parent(root)],
                 usage: BackendUse::Http,
                 scope: FailoverScope::Gateway,
                 remote: BTreeSet::new(),
@@ -108,11 +108,11 @@ impl GatewayResolver {
                     .extend(self.edge.keys_for(&owner.meta.key));
                 for listener in &owner.listeners {
                     // The names of a ListenerSet's listeners are chosen by its own namespace.
-                    let (section, is_own) =
-                        (Some(&*listener.rules.name), owner.meta.key == own.meta.key);
+                    let is_own = owner.meta.key == root.meta.key;
+                    let section = Some(&*listener.rules.name);
                     let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
                     let mut attached = self.edge.attach(
-                        &own.meta.key,
+                        &root.meta.key,
                         section.filter(|_| is_own),
                         levels,
                         &mut backends,
@@ -126,7 +126,7 @@ impl GatewayResolver {
                             &mut backends,
                         ));
                     }
-                    for closed in self.edge.closed_on(&own.meta.key) {
+                    for closed in self.edge.closed_on(&root.meta.key) {
                         attached
                             .extend(closed.attach(listener.rules.port, &listener.rules.hostname));
                     }

@@ -130,8 +130,8 @@ impl GatewayResolver {
         }
         for closed in policies.iter().flat_map(|policy| &policy.closed) {
             if !closed.gateway.mesh.is_empty() {
-                let own = by_mesh.entry(closed.gateway.mesh.as_str().into());
-                own.or_default().closed.push(closed.clone());
+                let entry = by_mesh.entry(closed.gateway.mesh.as_str().into());
+                entry.or_default().closed.push(closed.clone());
             }
         }
         for certificate in self.objects.certificates.values() {

@@ -101,8 +101,8 @@ impl ClusterCache {
             let classes = self.selection.parents(&key).iter();
             self.changes.resources.extend(
                 classes
-                    .filter(|own| {
-                        self.stored_classes.contains(own) && !self.objects.contains_key(own)
+                    .filter(|class| {
+                        self.stored_classes.contains(class) && !self.objects.contains_key(class)
                     })
                     .cloned(),
             );
@@ -204,7 +204,7 @@ impl ClusterCache {
             && self
                 .selection
                 .needs(key)
-                .any(|own| own.kind == WatchedKind::Gateway)
+                .any(|key| key.kind == WatchedKind::Gateway)
     }
 
     /// Replaces the candidates of the global control plane's rollouts.
@@ -384,8 +384,10 @@ impl ClusterCache {
             .api_object(key)
             .filter(|_| self.selection.contains(key))?;
         let sets = self.selection.needs(key);
-        let sets = sets.take_while(|key| key.kind == WatchedKind::ListenerSet);
-        let sets: Vec<_> = sets.filter_map(|key| self.api_object(key)).collect();
+        let sets: Vec<_> = sets
+            .take_while(|key| key.kind == WatchedKind::ListenerSet)
+            .filter_map(|key| self.api_object(key))
+            .collect();
         let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
         let http3 = self.http3_ports(key, gateway, &sets);
         let spec: Gateway = gateway.spec();

@@ -195,9 +195,9 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
         if let Some(value) = object.label(setting) {
             labels[setting] = value.into();
         }
-        if let Some(zones) = object
-            .annotation(label::ZONES)
-            .filter(|_| is_global && key.kind == WatchedKind::Gateway)
+        if is_global
+            && key.kind == WatchedKind::Gateway
+            && let Some(zones) = object.annotation(label::ZONES)
         {
             labels[label::ZONES] = zones.into();
         }

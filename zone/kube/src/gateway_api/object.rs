@@ -107,7 +107,7 @@ impl ApiObject {
                     && meta
                         .labels
                         .as_ref()
-                        .is_some_and(|own| own.contains_key(ALLOW_UNPROTECTED)))
+                        .is_some_and(|labels| labels.contains_key(ALLOW_UNPROTECTED)))
             .then(|| Box::new(trim(meta))),
             ports: listener_ports(kind, spec, status),
         };

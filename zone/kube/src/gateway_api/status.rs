@@ -138,7 +138,7 @@ impl StatusReports {
                         .selection()
                         .parents(key)
                         .iter()
-                        .any(|own| cache.is_lost_class(own)) =>
+                        .any(|class| cache.is_lost_class(class)) =>
             {
                 patch.set_listeners(&without_class(key, object, cache)?);
             }

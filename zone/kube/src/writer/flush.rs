@@ -106,7 +106,8 @@ impl ControlPlaneWriter {
                 let revision = applied.revision.0;
                 self.on_written(&keys, revision);
                 let results = applied.documents.iter().filter_map(|document| {
-                    let (key, outcome) = (keys.get(document.document)?, document.outcome);
+                    let key = keys.get(document.document)?;
+                    let outcome = document.outcome;
                     Some((key.clone(), Ok(WriteReceipt { revision, outcome })))
                 });
                 report.results.extend(results);

@@ -22,7 +22,7 @@ pub(super) fn served_config(head: &Parts) -> Option<ServedConfig> {
     let value = head
         .headers
         .get(ServedConfig::HEADER)
-        .filter(|own| own.len() <= MAX_HEADER_BYTES)?;
+        .filter(|value| value.len() <= MAX_HEADER_BYTES)?;
     serde_json::from_slice(value.as_bytes()).ok()
 }
 
@@ -31,12 +31,12 @@ pub(super) fn served_config(head: &Parts) -> Option<ServedConfig> {
 pub(super) fn version(view: &View) -> String {
     let checkpoint = replica::fence_state(view)
         .ok()
-        .and_then(|own| own.checkpoint);
+        .and_then(|state| state.checkpoint);
     let rewind = view
         .metadata_value(replica::REWIND_KEY)
-        .map_or_else(|| "0".into(), |own| String::from_utf8_lossy(own));
+        .map_or_else(|| "0".into(), |bytes| String::from_utf8_lossy(bytes));
     checkpoint
-        .map(|own| format!("{rewind}@{own}"))
+        .map(|checkpoint| format!("{rewind}@{checkpoint}"))
         .unwrap_or_default()
 }
 
@@ -44,7 +44,7 @@ pub(super) fn version(view: &View) -> String {
 ///
 /// # Errors
 /// Returns `Unavailable` if it is older, so that the agent tries the zone's other addresses.
-pub(super) fn check_version(own: &str, served: &str) -> Result<(), Status> {
+pub(super) fn check_version(current: &str, served: &str) -> Result<(), Status> {
     let parse = |text: &str| {
         let (rewind, checkpoint) = text.split_once('@')?;
         Some((
@@ -52,11 +52,13 @@ pub(super) fn check_version(own: &str, served: &str) -> Result<(), Status> {
             Checkpoint::try_from(checkpoint.to_owned()).ok()?,
         ))
     };
-    match parse(own).zip(parse(served)) {
-        Some(((own_rewind, own), (rewind, served))) if own < served && own_rewind <= rewind => {
+    match parse(current).zip(parse(served)) {
+        Some(((own_rewind, current), (rewind, served)))
+            if current < served && own_rewind <= rewind =>
+        {
             Err(Status::unavailable(format!(
                 "the proxy has revision {} of the global control plane, and this control plane only has {}: connect it to the global control plane",
-                served.revision, own.revision
+                served.revision, current.revision
             )))
         }
         _ => Ok(()),

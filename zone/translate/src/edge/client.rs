@@ -29,9 +29,9 @@ pub(crate) fn is_masqueraded(view: &GatewayGroupView) -> bool {
 
 /// Returns whether a load balancer reports the client's address before the connection's data.
 pub(super) fn has_proxy_protocol(attached: &[&AttachedPolicy]) -> bool {
-    let trusted =
-        select(attached.iter().copied()).and_then(|(_, own)| own.settings.trusted_proxies.as_ref());
-    trusted.is_some_and(|own| own.proxy_protocol)
+    let trusted = select(attached.iter().copied())
+        .and_then(|(_, client)| client.settings.trusted_proxies.as_ref());
+    trusted.is_some_and(|proxies| proxies.proxy_protocol)
 }
 
 /// The settings of the chains of one port.

@@ -13,12 +13,12 @@ use torii_resource::hostname::covers;
 
 /// Returns what the policies of a listener close, each with its policy.
 pub(crate) fn requests(attached: &[AttachedPolicy]) -> impl Iterator<Item = (&Source, &Requests)> {
-    attached.iter().flat_map(|own| {
-        let all = match &own.policy.content {
+    attached.iter().flat_map(|entry| {
+        let all = match &entry.policy.content {
             Ok(PolicyContent::Closed(all)) => &all[..],
             _ => &[],
         };
-        all.iter().map(|requests| (&own.policy.source, requests))
+        all.iter().map(|requests| (&entry.policy.source, requests))
     })
 }
 
@@ -26,7 +26,8 @@ pub(crate) fn requests(attached: &[AttachedPolicy]) -> impl Iterator<Item = (&So
 pub(super) fn routes(attached: &[AttachedPolicy], domain: &str) -> Vec<Arc<ir::Route>> {
     let mut routes = Vec::new();
     for (index, (source, requests)) in requests(attached).enumerate() {
-        let (hostname, mut matcher) = (&*requests.hostname, requests.matcher.clone());
+        let hostname = &*requests.hostname;
+        let mut matcher = requests.matcher.clone();
         // A MeshGatewayRoute without hostnames serves only the hosts that no other route names.
         let reaches_narrower = requests.kind != MatchKind::MeshGatewayRoute || hostname != ANY_HOST;
         if hostname != domain {

@@ -65,7 +65,7 @@ impl Combination {
             policies: HttpPolicies::none(),
             ..Self::default()
         };
-        let mut attached = Vec::from_iter(listener.attached.iter().chain(&rule.added));
+        let mut attached: Vec<_> = listener.attached.iter().chain(&rule.added).collect();
         if attached.is_empty() {
             return result;
         }
@@ -73,24 +73,25 @@ impl Combination {
             identity_headers: identity_headers(&attached, listener),
             ..HttpPolicies::default()
         };
-        let mut kinds = attached.iter().map(|own| own.policy.kind);
+        let mut kinds = attached.iter().map(|entry| entry.policy.kind);
         let has_authentication = kinds.any(|kind| kind == "AuthenticationPolicy");
         // The clients of an exempt route must not send the identity headers either.
-        attached.retain(|own| !rule.exempt.contains(own));
+        attached.retain(|entry| !rule.exempt.contains(entry));
         // The sort is stable, which keeps the order of a rule's filters.
         attached.sort_by(|left, right| {
             (left.level, &left.policy.precedence).cmp(&(right.level, &right.policy.precedence))
         });
         let mut selected = result.select(&attached);
         // The other policies depend on the authentication.
-        selected.sort_by_key(|own| own.policy.kind != "AuthenticationPolicy");
-        for own in selected {
+        selected.sort_by_key(|entry| entry.policy.kind != "AuthenticationPolicy");
+        for entry in selected {
             let is_anonymous = has_authentication && policies.authentication.is_none();
-            if is_anonymous && own.level < PolicyLevel::Route && limits_by_identity(&own.policy) {
+            if is_anonymous && entry.level < PolicyLevel::Route && limits_by_identity(&entry.policy)
+            {
                 continue;
             }
-            let added = match &own.policy.content {
-                Ok(content) => result.add(own, content, &mut policies, listener, secure),
+            let added = match &entry.policy.content {
+                Ok(content) => result.add(entry, content, &mut policies, listener, secure),
                 Err(failure) => Err((
                     if failure.is_pending {
                         Cause::Pending
@@ -103,7 +104,7 @@ impl Combination {
             result
                 .faults
                 .extend(added.err().map(|(cause, message)| Fault {
-                    source: own.policy.source.clone(),
+                    source: entry.policy.source.clone(),
                     message,
                     cause,
                 }));
@@ -313,7 +314,7 @@ fn limits_by_identity(policy: &ResolvedPolicy) -> bool {
         || limit
             .key
             .iter()
-            .any(|own| matches!(own, LimitKey::Claim(_)))
+            .any(|key| matches!(key, LimitKey::Claim(_)))
 }
 
 /// Identifies the policies of which only one applies. A rewrite does not replace a direct response.

@@ -47,12 +47,12 @@ pub(crate) fn of_listener(view: &GatewayGroupView, listener: &ListenerView) -> V
     let selected = of_gateway(view)
         .iter()
         .filter(|(tags, _)| selects(tags, view, listener));
-    let mut attached = Vec::from_iter(selected.map(|(_, attached)| attached.clone()));
+    let mut attached: Vec<_> = selected.map(|(_, attached)| attached.clone()).collect();
     for closed in &view.edge_policies.closed {
         if view
             .gateway
             .as_ref()
-            .is_some_and(|own| own.key == closed.gateway)
+            .is_some_and(|gateway| gateway.key == closed.gateway)
             && let Some(hostname) = hostname::normalize(&listener.spec.hostname)
         {
             attached.extend(closed.attach(listener.spec.port, &hostname));

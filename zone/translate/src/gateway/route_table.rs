@@ -159,7 +159,7 @@ impl RouteSource<HostRule> for RouteContext<'_> {
     /// Another route must not gain the exemption by repeating the match.
     fn is_exempt(&self, rule: &HostRule, _: usize, exemptions: &Exemptions) -> bool {
         let mut routes = rule.merged.routes.iter();
-        routes.all(|own| exemptions.contains(own.kind, &own.key.name, None))
+        routes.all(|route| exemptions.contains(route.kind, &route.key.name, None))
     }
 
     fn policies(&self, rule: &HostRule, _: usize, listener: &ListenerEdge) -> Vec<AttachedPolicy> {

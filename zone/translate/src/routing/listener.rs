@@ -129,7 +129,7 @@ impl CachedListener {
             let mut report = Diagnostics::default();
             let mut translated = source.translate(route, &mut self.traffic, &mut report);
             let edge = &self.settings.edge;
-            let own = |rule| {
+            let policies_of = |rule| {
                 let is_exempt = |all: &_| source.is_exempt(route, rule, all);
                 edge.for_rule(source.policies(route, rule, edge), is_exempt)
             };
@@ -144,7 +144,7 @@ impl CachedListener {
             let needed = edge.apply_to_route(
                 &self.edge,
                 &mut translated.matches,
-                own,
+                policies_of,
                 is_grpc,
                 table,
                 &mut report,

@@ -71,7 +71,11 @@ pub(super) fn find<R>(
         .map(|route| (route, source.redirect_loop_warning()));
     let mut report = Diagnostics::default();
     let is_closed = |route: &ir::Route| edge::is_restriction(route.id.resource.kind);
-    let closed = Vec::from_iter(host.routes.iter().filter(|own| is_closed(own)));
+    let closed: Vec<_> = host
+        .routes
+        .iter()
+        .filter(|route| is_closed(route))
+        .collect();
     for (route, reason) in shadowed.into_iter().chain(loops) {
         if !is_closed(route) && source.warns_on(&host.domain, route) {
             let location = DiagnosticLocation {
@@ -81,7 +85,7 @@ pub(super) fn find<R>(
             let field = &*route.source.field;
             if closed
                 .iter()
-                .any(|own| own.matcher == route.matcher && own.precedence(route).is_lt())
+                .any(|other| other.matcher == route.matcher && other.precedence(route).is_lt())
             {
                 let reason = format!(
                     "answers 500 on host {}, because these requests have lost a restriction: add this route to the targetRefs of the policy that reports RequestsClosed",

@@ -71,11 +71,11 @@ pub(crate) fn check(
             (_, remaining) => sources.extend(remaining.into_iter().flat_map(Grant::sources)),
         }
     }
-    if let Some((namespace, [own, other])) =
+    if let Some((namespace, [binding, other])) =
         changed.iter().find_map(|key| after.divided_namespace(key))
     {
         let reason = format!(
-            "the bindings {own} and {other} divide namespace {namespace} by hostnames, but a policy can target any route of its namespace: give each team its own namespace, or both the same hostnames"
+            "the bindings {binding} and {other} divide namespace {namespace} by hostnames, but a policy can target any route of its namespace: give each team its own namespace, or both the same hostnames"
         );
         return Err(Problem::invalid_field(
             title::PROCESS,

@@ -97,7 +97,8 @@ pub(crate) async fn plan(request: AuthenticatedRequest) -> Result<Response, Requ
         Err(BatchError::Intents(errors)) => return Err(batch.into_problem(errors).into()),
         Err(BatchError::Batch(problem)) => return Err(problem.into()),
     };
-    let (results, before) = (admitted.results(), admitted.view.clone());
+    let results = admitted.results();
+    let before = admitted.view.clone();
     let mut unprotected = admitted.removed.clone();
     unprotected
         .side_effects
@@ -125,7 +126,7 @@ pub(crate) async fn warnings(
     if admitted
         .results()
         .iter()
-        .all(|own| own.outcome == Outcome::Unchanged)
+        .all(|result| result.outcome == Outcome::Unchanged)
     {
         return Vec::new();
     }
@@ -134,7 +135,7 @@ pub(crate) async fn warnings(
         .side_effects
         .iter()
         .chain(&admitted.removed.deliberate);
-    let mut warnings = Vec::from_iter(removed.map(|line| format!("the change {line}")));
+    let mut warnings: Vec<_> = removed.map(|line| format!("the change {line}")).collect();
     match effects(request, admitted, PlanParameters::default()).await {
         Ok(effects) => warnings.extend(effects.warnings()),
         Err(problem) => warnings.push(format!(

@@ -102,8 +102,8 @@ impl User<'_> {
             .as_array()
             .unwrap()
             .iter()
-            .flat_map(|own| own["spec"]["matches"].as_array().unwrap());
-        matches.any(|own| !own["closedOn"].is_null())
+            .flat_map(|item| item["spec"]["matches"].as_array().unwrap());
+        matches.any(|retained| !retained["closedOn"].is_null())
     }
 }
 
@@ -208,11 +208,11 @@ async fn routes_need_confirmation_beside_a_policy_without_effect() {
     let fixture = with_teams().await;
     let admin = User::admin(&fixture);
     let foreign = "{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {name: login, namespace: blog}, spec: {}}";
-    for (own, expected) in [
+    for (document, expected) in [
         (foreign, "SecurityPolicy"),
         (&policy("HTTPRoute", "admn"), "does not exist"),
     ] {
-        let batch = format!("{}\n---\n{own}", route("HTTPRoute", "admin", "/admin"));
+        let batch = format!("{}\n---\n{document}", route("HTTPRoute", "admin", "/admin"));
         let reason = admin.must_confirm("PUT", PRUNE, Some(&batch)).await;
         assert!(reason.contains(expected), "{reason}");
         admin.stores("allow", "PUT", PRUNE, Some(&batch)).await;
@@ -229,10 +229,8 @@ async fn tenant_neither_sees_nor_lifts_the_policy_of_another() {
             "[{types: [MeshGatewayRoute], access: [READ, CREATE, UPDATE, DELETE]}]",
         ))
         .await;
-    let (tenant, path) = (
-        User::new(&fixture, "jo", &[]),
-        url("MeshGatewayRoute", "admin"),
-    );
+    let tenant = User::new(&fixture, "jo", &[]);
+    let path = url("MeshGatewayRoute", "admin");
     let reason = tenant.must_confirm("DELETE", &path, None).await;
     assert!(
         !reason.contains("office") && reason.contains("answer 500"),
@@ -270,11 +268,12 @@ async fn teams_cannot_divide_a_namespace_by_hostnames() {
 #[tokio::test]
 async fn policy_of_a_tenant_stays_limited_after_an_edit_by_an_administrator() {
     let fixture = with_teams().await;
-    let (admin, own) = (User::admin(&fixture), policy("HTTPRoute", "admin"));
+    let admin = User::admin(&fixture);
+    let document = policy("HTTPRoute", "admin");
     User::new(&fixture, "bo", &["team-blog"])
         .applies(&site("HTTPRoute", "admin", "/admin", "admin"))
         .await;
-    admin.applies(&own.replace("/24", "/25")).await;
+    admin.applies(&document.replace("/24", "/25")).await;
     let stored = admin.get("/authorizationpolicies/office.blog").await.json();
     assert!(stored["labels"]["torii.io/tenant"].is_string(), "{stored}");
 }
@@ -283,14 +282,16 @@ async fn policy_of_a_tenant_stays_limited_after_an_edit_by_an_administrator() {
 async fn tenant_cannot_read_the_environment_of_a_gateway() {
     let fixture = with_teams().await;
     let filter = "filters: [{responseHeader: {set: [{name: x-home, value: '%ENVIRONMENT(HOME)%'}]}}], backends:";
-    let own = route("MeshGatewayRoute", "shop", "/")
+    let document = route("MeshGatewayRoute", "shop", "/")
         .replace("blog", "shop")
         .replace("backends:", filter);
-    let response = User::new(&fixture, "sam", &["team-shop"]).apply(&own).await;
+    let response = User::new(&fixture, "sam", &["team-shop"])
+        .apply(&document)
+        .await;
     assert!(
         response.text().contains("a tenant may use only those"),
         "{}",
         response.text()
     );
-    User::admin(&fixture).applies(&own).await;
+    User::admin(&fixture).applies(&document).await;
 }

@@ -329,7 +329,8 @@ async fn zone_decides_by_synced_bindings_and_cannot_write_them() {
 #[tokio::test]
 async fn dry_run_is_rejected_where_it_is_not_supported() {
     let fixture = Fixture::global().await;
-    let (admin, revision) = (User::admin(&fixture), fixture.revision());
+    let admin = User::admin(&fixture);
+    let revision = fixture.revision();
     for (method, path, body) in [
         (
             "PUT",

@@ -55,10 +55,11 @@ impl Controller {
                 .patch(&key, &self.cache, rejection, clock::now())
             {
                 let (client, events) = (self.context.client.clone(), self.context.events.clone());
-                let restriction = self
-                    .cache
-                    .api_object(&key)
-                    .filter(|_| key.kind.is_restriction());
+                let restriction = if key.kind.is_restriction() {
+                    self.cache.api_object(&key)
+                } else {
+                    None
+                };
                 let transition = restriction.map(|object| {
                     (
                         reference(&key, &object.uid),
@@ -107,10 +108,11 @@ async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<
 /// Returns the reason and the message of each `Accepted=False` in the status of a policy.
 fn refusals(status: &Value) -> BTreeSet<(String, String)> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let conditions = items(&status["ancestors"]).flat_map(|own| items(&own["conditions"]));
-    let refused = conditions.filter(|own| own["type"] == "Accepted" && own["status"] == "False");
+    let conditions = items(&status["ancestors"]).flat_map(|entry| items(&entry["conditions"]));
+    let refused =
+        conditions.filter(|entry| entry["type"] == "Accepted" && entry["status"] == "False");
     refused
-        .map(|own| (text(&own["reason"]), text(&own["message"])))
+        .map(|entry| (text(&entry["reason"]), text(&entry["message"])))
         .collect()
 }
 

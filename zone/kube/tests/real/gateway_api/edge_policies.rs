@@ -154,8 +154,10 @@ fn lost_target_closes_its_requests_and_lost_class_closes_none() {
     let mut fixture = Fixture::with_gateway_api(48);
     fixture.start_gateway_proxy();
     let admin = |name: &str| {
-        let own = route("default/web", "edge").replacen("name: web", &format!("name: {name}"), 1);
-        own.replace("/plain", &format!("/{name}"))
+        let document =
+            route("default/web", "edge").replacen("name: web", &format!("name: {name}"), 1);
+        document
+            .replace("/plain", &format!("/{name}"))
             .replace("/backend", "/backend/admin")
     };
     let office = |target: &str| {
@@ -181,7 +183,7 @@ fn lost_target_closes_its_requests_and_lost_class_closes_none() {
     for command in [&reasons, "get events --field-selector=type=Warning"] {
         fixture.wait_for(
             || fixture.kubectl(command, ""),
-            |own| own.contains("RequestsClosed"),
+            |output| output.contains("RequestsClosed"),
         );
     }
     fixture.apply(&office("renamed"));
@@ -196,6 +198,6 @@ fn lost_target_closes_its_requests_and_lost_class_closes_none() {
     fixture.run("delete gateway edge");
     fixture.wait_for(
         || fixture.zone("get gatewayclasses -o json", ""),
-        |own| !own.contains("\"torii\""),
+        |output| !output.contains("\"torii\""),
     );
 }

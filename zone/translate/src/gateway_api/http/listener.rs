@@ -208,7 +208,7 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
     }
 
     fn is_exempt(&self, route: &ResolvedRoute, rule: usize, exemptions: &Exemptions) -> bool {
-        let rule = route.rules.get(rule).and_then(|own| own.name.as_deref());
+        let rule = route.rules.get(rule).and_then(|rule| rule.name.as_deref());
         exemptions.contains(route.resource.kind, &route.resource.name, rule)
     }
 
