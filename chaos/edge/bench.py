@@ -39,6 +39,12 @@ class HttpSite(Site):
         return super().gateway(self.listeners)
 
 
+class PortableSite(HttpSite):
+    """Also works with a binary that has no --allow-unprotected."""
+
+    confirmation = ()
+
+
 def start(binary):
     clear_directory()
     deployment = Deployment(binary, nodes=1, zones=EAST)
@@ -98,7 +104,7 @@ def main():
         results[key] = round(max(results.get(key, 0), value), 3)
 
     deployment = start(os.environ["TORII_BENCH_AGAINST"])
-    before = {api: count_instructions(HttpSite(deployment, api), [], {"none": {}})["none"] for api in APIS}
+    before = {api: count_instructions(PortableSite(deployment, api), [], {"none": {}})["none"] for api in APIS}
     deployment.stop()
 
     deployment = start(os.environ["TORII_BINARY"])

@@ -57,6 +57,8 @@ def backend(service):
 class Site:
     """The gateway of one of APIS. Its routes serve shop.example.com, or all hosts below example.com."""
 
+    confirmation = ("--allow-unprotected",)
+
     def __init__(self, deployment, api):
         self.deployment, self.kind, self.is_kuma = deployment, api.split("-")[0], api.startswith("Mesh")
         self.hostname = "*.example.com" if api.endswith("wildcard") else HOST
@@ -113,7 +115,7 @@ class Site:
 
     def try_serve(self, *documents, gateway=None, flags=("--wait=60s",)):
         """Replaces everything that was applied before, in one revision. Returns the result of `torii apply`."""
-        arguments = ["apply", "-f", "-", "--owner=test", "--prune", "--allow-unprotected", *flags]
+        arguments = ["apply", "-f", "-", "--owner=test", "--prune", *self.confirmation, *flags]
         return self.deployment.run(*arguments, documents=[gateway or self.gateway(), *documents])
 
     def serve(self, *documents, **options):
