@@ -118,10 +118,7 @@ impl Search<'_> {
     ) -> Result<(), TooComplex> {
         let requests = &old.requests;
         let policies = self.before.restrictions(old);
-        if policies.is_empty()
-            || old.rule.is_redirect
-            || !self.before.serves(old, &requests.hostname)
-        {
+        if policies.is_empty() || !self.before.serves(old, &requests.hostname) {
             return Ok(());
         }
         for policy in policies {
@@ -240,6 +237,7 @@ impl Search<'_> {
         }
         for new in matches_of(self.after, route) {
             if new.requests.matcher == old.requests.matcher
+                && !new.rule.is_redirect
                 && matches_of(self.before, route)
                     .all(|entry| entry.requests.port != new.requests.port)
                 && !missing_checks(policy, &self.after.restrictions(new)).is_empty()
@@ -259,7 +257,7 @@ impl Search<'_> {
         found: &mut Comparison,
     ) -> Result<(), TooComplex> {
         let policies = self.before.restrictions(old);
-        if policies.is_empty() || old.rule.is_redirect || new.rule.is_redirect {
+        if policies.is_empty() || new.rule.is_redirect {
             return Ok(());
         }
         let remaining = self.restrictions(self.after, new)?;

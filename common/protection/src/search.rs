@@ -6,6 +6,7 @@ use torii_resource::edge::Requests;
 use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::hostname::covers;
 use torii_resource::http_match::{HttpMatch, PathMatch};
+use torii_resource::tags::Tags;
 
 use crate::index::ProtectionIndex;
 use crate::overlap::{common_segments, has_path, implies_conditions, may_overlap};
@@ -116,24 +117,9 @@ impl<'a> Search<'a> {
             if !index.serves(entry, hostname) {
                 return Ok(None);
             }
-            for other in self.overlapping(index, &shared, false)? {
+            for other in self.preceding(index, entry, &shared, both, &proxy_tags)? {
                 // A redirect takes requests without a confirmation, so they still count as protected.
-                if is_earlier && other.rule.is_redirect {
-                    continue;
-                }
-                // Some of the names below a wildcard can have a virtual host without the other listener's routes.
-                if other.listener != entry.listener && hostname.starts_with('*') {
-                    continue;
-                }
-                if other.precedes(entry)
-                    && !is_merged(entry, other)
-                    && implies_conditions(both, &other.requests.matcher)
-                    && other
-                        .proxy_tags
-                        .iter()
-                        .all(|(key, value)| proxy_tags.get(key) == Some(value))
-                    && index.serves(other, hostname)
-                {
+                if !(is_earlier && other.rule.is_redirect) {
                     taken.push(&other.requests.matcher.path);
                 }
             }
@@ -141,19 +127,44 @@ impl<'a> Search<'a> {
         Ok(self.has_path(both, &taken)?.then_some(shared))
     }
 
-    /// Returns whether a match got any request before the change.
-    pub(crate) fn served_before(&self, old: &RouteMatch) -> Result<bool, TooComplex> {
-        let unchanged = Search {
-            after: self.before,
-            steps_left: self.steps_left.clone(),
-            ..*self
-        };
-        let taken = unchanged.taken(&old.requests, None, old);
-        self.steps_left.set(unchanged.steps_left.get());
-        Ok(taken?.is_some())
+    /// Returns the matches that come before `entry` for those of `requests` that meet `both`, on a proxy with these tags.
+    fn preceding(
+        &self,
+        index: &'a ProtectionIndex,
+        entry: &RouteMatch,
+        requests: &Requests,
+        both: [&HttpMatch; 2],
+        proxy_tags: &Tags,
+    ) -> Result<Vec<&'a RouteMatch>, TooComplex> {
+        let mut found = self.overlapping(index, requests, false)?;
+        found.retain(|other| {
+            // Some of the names below a wildcard can have a virtual host without the other listener's routes.
+            (other.listener == entry.listener || !requests.hostname.starts_with('*'))
+                && other.precedes(entry)
+                && !is_merged(entry, other)
+                && implies_conditions(both, &other.requests.matcher)
+                && other
+                    .proxy_tags
+                    .iter()
+                    .all(|(key, value)| proxy_tags.get(key) == Some(value))
+                && index.serves(other, &requests.hostname)
+        });
+        Ok(found)
     }
 
-    /// Returns whether all of `requests` go to matches that have `policy`, or that are more specific.
+    /// Returns whether a match that was served before the change got any request, or would have without redirects.
+    pub(crate) fn served_before(&self, old: &RouteMatch) -> Result<bool, TooComplex> {
+        let both = [&old.requests.matcher; 2];
+        let mut taken = Vec::new();
+        for other in self.preceding(self.before, old, &old.requests, both, &old.proxy_tags)? {
+            if !other.rule.is_redirect {
+                taken.push(&other.requests.matcher.path);
+            }
+        }
+        self.has_path(both, &taken)
+    }
+
+    /// Returns whether all of `requests` go to matches that have `policy`, or that are more specific and no redirects.
     pub(crate) fn is_covered(
         &self,
         requests: &Requests,
@@ -167,10 +178,12 @@ impl<'a> Search<'a> {
                     .iter()
                     .any(|applied| applied.is_like(policy))
             };
+            let takes_over =
+                !other.rule.is_redirect && compare_specificity(&other.requests, requests).is_lt();
             if covers(&other.requests.hostname, &requests.hostname)
                 && implies_conditions(both, &other.requests.matcher)
                 && self.after.serves(other, &requests.hostname)
-                && (compare_specificity(&other.requests, requests).is_lt() || has_policy())
+                && (takes_over || has_policy())
             {
                 taken.push(&other.requests.matcher.path);
             }

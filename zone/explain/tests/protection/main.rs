@@ -204,6 +204,41 @@ fn neither_a_redirect_nor_another_policy_hides_a_takeover() {
 }
 
 #[test]
+fn requests_do_not_open_by_way_of_a_redirect() {
+    let redirect = |name: &str, path: &str| {
+        format!(
+            "{{type: HTTPRoute, name: {name}.ns, spec: {{parentRefs: [{{name: edge}}], hostnames: [a.com], rules: [{{matches: [{{path: {path}}}], filters: [{{type: RequestRedirect, requestRedirect: {{scheme: https}}}}]}}]}}}}"
+        )
+    };
+    let mut zone = with_admin("HTTPRoute");
+    assert_eq!(
+        causes(&zone.write(&redirect("admin", "{type: PathPrefix, value: /admin}"))),
+        []
+    );
+    assert_eq!(
+        causes(&zone.write("route open a.com /admin/x")),
+        [LossCause::Takeover]
+    );
+    assert_eq!(
+        causes(&zone.write("-route admin")),
+        [LossCause::Fallthrough]
+    );
+    zone.expect("a.com/admin 500");
+
+    let mut zone = with_admin("HTTPRoute");
+    zone.write(&redirect(
+        "moved",
+        "{type: RegularExpression, value: '/admin.*'}",
+    ));
+    assert_eq!(causes(&zone.write("-route admin")), []);
+    assert_eq!(
+        causes(&zone.write("-route moved")),
+        [LossCause::Fallthrough]
+    );
+    zone.expect("a.com/admin 500");
+}
+
+#[test]
 fn renamed_gateway_reports_its_stored_policy() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("policy all edge");
