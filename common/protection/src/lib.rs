@@ -10,6 +10,7 @@ mod listener;
 mod loss;
 mod overlap;
 mod policy;
+mod replaced;
 mod retain;
 mod route;
 mod search;

@@ -176,7 +176,7 @@ impl Search<'_> {
     }
 
     /// Returns whether the policies after the change would still give an old match `policy`.
-    fn still_names(&self, old: &RouteMatch, policy: &Restriction) -> bool {
+    pub(crate) fn still_names(&self, old: &RouteMatch, policy: &Restriction) -> bool {
         self.after
             .restrictions(old)
             .iter()
@@ -401,7 +401,7 @@ impl Search<'_> {
 }
 
 /// Returns what `policy` checks, and none of `others` does.
-fn missing_checks(policy: &Restriction, others: &[&Restriction]) -> Vec<&'static str> {
+pub(crate) fn missing_checks(policy: &Restriction, others: &[&Restriction]) -> Vec<&'static str> {
     let checks = policy.checks.iter().copied();
     checks
         .filter(|check| others.iter().all(|other| !other.checks.contains(check)))

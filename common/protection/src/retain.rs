@@ -76,6 +76,11 @@ pub fn decide(
     for entry in &new {
         decision.is_incomplete |= search.follow_new(entry, &mut found).is_err();
     }
+    if affected.has_listeners {
+        decision.is_incomplete |= search
+            .follow_replaced_ports(&new, &mut found.losses)
+            .is_err();
+    }
     decision.losses = found.losses;
 
     let mut lost: BTreeMap<ResourceKey, Vec<LostMatch>> = BTreeMap::new();
@@ -209,7 +214,7 @@ fn retained_key(policy: &ResourceKey, index: &ProtectionIndex) -> ResourceKey {
 }
 
 /// Who serves the requests of a retained match.
-enum Served<'a> {
+pub(crate) enum Served<'a> {
     WithPolicy,
     NotAll,
     Weaker {
@@ -404,7 +409,11 @@ impl<'a> Search<'a> {
         retained
     }
 
-    fn served(&self, requests: &Requests, policy: &Restriction) -> Result<Served<'a>, TooComplex> {
+    pub(crate) fn served(
+        &self,
+        requests: &Requests,
+        policy: &Restriction,
+    ) -> Result<Served<'a>, TooComplex> {
         // The global control plane has decided on what involves only its own resources.
         let is_decided = |is_global: bool| is_global && policy.meta.is_global;
         if requests.kind == MatchKind::Listener {

@@ -117,6 +117,8 @@ impl<'a> Search<'a> {
             if !index.serves(entry, hostname) {
                 return Ok(None);
             }
+            // The ports differ if one gateway replaces another.
+            shared.port.clone_from(&entry.requests.port);
             for other in self.preceding(index, entry, &shared, both, &proxy_tags)? {
                 // A redirect takes requests without a confirmation, so they still count as protected.
                 if !(is_earlier && other.rule.is_redirect) {

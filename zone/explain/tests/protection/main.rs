@@ -239,6 +239,47 @@ fn requests_do_not_open_by_way_of_a_redirect() {
 }
 
 #[test]
+fn route_that_stays_behind_a_renamed_gateway_is_a_loss() {
+    let zone = with_admin("HTTPRoute");
+    let [gateway, app, admin] = [
+        "gateway web=*",
+        "route app a.com /",
+        "route admin a.com /admin",
+    ]
+    .map(|text| zone.document(text).replace("edge", "new"));
+    let partly = format!("-gateway web=*; {gateway}; {app}");
+    let mut closed = zone.clone();
+    closed.write("-route admin");
+    for mut zone in [zone, closed] {
+        assert_eq!(
+            causes(&zone.clone().write(&format!("{partly}; {admin}"))),
+            []
+        );
+        assert_eq!(causes(&zone.write(&partly)), [LossCause::Takeover]);
+    }
+}
+
+#[test]
+fn other_selectors_do_not_hide_a_loss() {
+    let wider = |zone: &Zone| {
+        let selectors = r#""selectors":[{"match":{"kuma.io/service":"other"}},"#;
+        zone.document("gateway web=*")
+            .replace(r#""selectors":["#, selectors)
+    };
+    for api in ["MeshGatewayRoute", "MeshHTTPRoute"] {
+        let mut zone = with_admin(api);
+        let gateway = wider(&zone);
+        assert_eq!(causes(&zone.clone().write(&gateway)), []);
+        let change = format!("{gateway}; route open a.com /admin/x");
+        assert_eq!(causes(&zone.write(&change)), [LossCause::Takeover]);
+    }
+    let mut zone = Zone::new("MeshGatewayRoute");
+    zone.write("route app a.com /; policy all edge");
+    let second = wider(&zone).replace(r#""edge""#, r#""second""#);
+    assert_eq!(causes(&zone.write(&second)), [LossCause::Takeover]);
+}
+
+#[test]
 fn renamed_gateway_reports_its_stored_policy() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("policy all edge");

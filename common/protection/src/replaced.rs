@@ -1,0 +1,150 @@
+//! Finds the requests that lose a restriction because another gateway takes over their port.
+//!
+//! The resources do not say for certain which proxies and addresses a gateway gets. Such a write is
+//! therefore refused, but closes nothing.
+
+use std::collections::BTreeSet;
+
+use torii_resource::edge::{GatewayPort, Requests};
+use torii_resource::gateway_api::original_name;
+use torii_resource::tags::Tags;
+
+use crate::index::ProtectionIndex;
+use crate::listener::{Listener, Selection};
+use crate::loss::{Loss, LossCause, missing_checks};
+use crate::retain::Served;
+use crate::route::RouteMatch;
+use crate::search::{Search, TooComplex};
+
+impl Search<'_> {
+    /// Compares each new listener with the ports that it may replace. `matches` has those of the new listeners.
+    pub(crate) fn follow_replaced_ports(
+        &self,
+        matches: &[&RouteMatch],
+        losses: &mut BTreeSet<Loss>,
+    ) -> Result<(), TooComplex> {
+        for new in listeners(self.after) {
+            if self.before.listener_for(&new.port, &new.hostname).is_some() {
+                continue;
+            }
+            let ports: BTreeSet<&GatewayPort> = listeners(self.before)
+                .filter(|old| self.may_replace(new, old))
+                .map(|old| &*old.port)
+                .collect();
+            for port in ports {
+                for entry in matches {
+                    if *entry.listener == *new && !entry.rule.is_redirect {
+                        self.compare_with_port(entry, port, losses)?;
+                    }
+                }
+                self.find_left_closed(new, port, losses)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn may_replace(&self, new: &Listener, old: &Listener) -> bool {
+        if new.port.number != old.port.number
+            || new.port == old.port
+            || new.is_http() != old.is_http()
+        {
+            return false;
+        }
+        if new.gateway == old.gateway || !self.after.parents.contains_key(&old.gateway) {
+            return true;
+        }
+        match (&new.selection, &old.selection) {
+            (
+                Selection::Kuma { selectors, .. },
+                Selection::Kuma {
+                    selectors: others, ..
+                },
+            ) => {
+                new.gateway.mesh == old.gateway.mesh
+                    && selectors
+                        .iter()
+                        .any(|selector| others.iter().any(|other| may_share_proxy(selector, other)))
+            }
+            // A zone's Gateway gets the proxies of the global one with its name.
+            (Selection::GatewayApi { .. }, Selection::GatewayApi { .. }) => {
+                new.gateway.name == original_name("Gateway", &old.gateway.name)
+            }
+            _ => false,
+        }
+    }
+
+    /// Reports the restrictions that the requests of `new` had on `port`, and no longer have.
+    fn compare_with_port(
+        &self,
+        new: &RouteMatch,
+        port: &GatewayPort,
+        losses: &mut BTreeSet<Loss>,
+    ) -> Result<(), TooComplex> {
+        let remaining = self.restrictions(self.after, new)?;
+        for old in self.overlapping(self.before, &on_port(&new.requests, port), true)? {
+            for policy in self.before.restrictions(old) {
+                if !missing_checks(policy, &remaining).is_empty()
+                    && let Some(shared) = self.taken(&old.requests, Some(old), new)?
+                {
+                    let cause = if self.still_names(old, policy) {
+                        self.takeover(new, policy)
+                    } else {
+                        LossCause::PolicyChange
+                    };
+                    losses.insert(Loss::new(cause, policy, &shared, &new.rule.route));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the requests that another gateway has closed on `port`, and that the port of `new` serves.
+    fn find_left_closed(
+        &self,
+        new: &Listener,
+        port: &GatewayPort,
+        losses: &mut BTreeSet<Loss>,
+    ) -> Result<(), TooComplex> {
+        for retained in self.before.retained.values() {
+            let Some(policy) = self.after.policies.get(&retained.policy()) else {
+                continue;
+            };
+            for entry in &retained.matches {
+                if entry.requests.port == *port
+                    && entry
+                        .closed_on
+                        .as_ref()
+                        .is_some_and(|gateway| *gateway != new.gateway)
+                    && let Served::Weaker { by, requests, .. } =
+                        self.served(&on_port(&entry.requests, &new.port), policy)?
+                {
+                    losses.insert(Loss::new(LossCause::Takeover, policy, &requests, by));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn listeners(index: &ProtectionIndex) -> impl Iterator<Item = &Listener> {
+    index
+        .parents
+        .values()
+        .flat_map(|parent| &parent.listeners)
+        .map(|listener| &**listener)
+}
+
+fn on_port(requests: &Requests, port: &GatewayPort) -> Requests {
+    Requests {
+        port: port.clone(),
+        ..requests.clone()
+    }
+}
+
+fn may_share_proxy(left: &Tags, right: &Tags) -> bool {
+    left.iter().all(|(key, value)| {
+        right
+            .get(key)
+            .is_none_or(|other| other == value || other == "*" || value == "*")
+    })
+}
