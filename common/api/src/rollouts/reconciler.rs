@@ -7,9 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 use torii_api_types::rollout::RolloutPhase;
 use torii_auth::AccessPolicy;
-use torii_protection::RESTRICTION_KINDS;
+use torii_protection::ProtectionIndex;
 use torii_reconcile::{ReconcilePlan, Reconciler};
-use torii_resource::Revision;
 use torii_rollout::{Record as _, Rollout, RolloutDocuments};
 use torii_store::{Change, Proposal, ResourceChange, View};
 
@@ -30,16 +29,31 @@ const MAX_FINISHED_BYTES: usize = 32 << 20;
 pub struct RolloutReconciler {
     api: Api,
     zones: InsightSource,
-    /// The rollout that was last admitted, and the roles by which it was.
-    admitted: Mutex<Option<(AdmittedAttempt, Arc<AccessPolicy>)>>,
+    /// The rollout that was last admitted.
+    admitted: Mutex<Option<AdmittedAttempt>>,
 }
 
-#[derive(Debug, PartialEq)]
+#[derive(Debug)]
 struct AdmittedAttempt {
     name: String,
     attempt: u32,
-    /// The canaries must not take requests from a restriction that was written later.
-    newest_restriction: Option<Revision>,
+    roles: Arc<AccessPolicy>,
+    view: View,
+}
+
+impl AdmittedAttempt {
+    /// Returns whether the admission still holds. With a later route or restriction, the canaries could open requests.
+    fn holds_for(&self, current: &Self) -> bool {
+        let Some(changed) = current.view.changed_since(&self.view) else {
+            return false;
+        };
+        self.name == current.name
+            && self.attempt == current.attempt
+            && Arc::ptr_eq(&self.roles, &current.roles)
+            && !changed
+                .iter()
+                .any(|key| ProtectionIndex::kinds().any(|kind| kind == key.kind.as_str()))
+    }
 }
 
 impl Reconciler for RolloutReconciler {
@@ -67,6 +81,9 @@ impl Reconciler for RolloutReconciler {
                 plan.proposal = self.complete(view, running, now);
                 return plan;
             }
+        } else {
+            // Its view would keep old resources in memory.
+            *self.admitted.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
         let changed = rollouts.iter().zip(&stored).filter(|(new, old)| new != old);
         let changes = changed.map(|(new, _)| new.to_change(view));
@@ -90,23 +107,21 @@ impl RolloutReconciler {
         let (api, status) = (&self.api, &rollout.status);
         let (admission, policy) = (Admission { api, view, now }, api.access.at(view));
         admission.author(rollout)?;
-        let restrictions = RESTRICTION_KINDS.iter().flat_map(|kind| view.list(kind));
         let current = AdmittedAttempt {
             name: status.name.clone(),
             attempt: status.attempt,
-            newest_restriction: restrictions
-                .map(|resource| resource.modified.revision)
-                .max(),
+            roles: policy,
+            view: view.clone(),
         };
         // Nothing that runs under the lock panics.
         let mut admitted = self.admitted.lock().unwrap_or_else(PoisonError::into_inner);
         if !admitted
             .as_ref()
-            .is_some_and(|(attempt, roles)| *attempt == current && Arc::ptr_eq(roles, &policy))
+            .is_some_and(|earlier| earlier.holds_for(&current))
         {
             admission.complete(rollout)?;
-            *admitted = Some((current, policy));
         }
+        *admitted = Some(current);
         Ok(())
     }
 

@@ -1,5 +1,15 @@
 //! Writes that take a restriction from requests, and what a tenant could do to those of another.
 
+use std::sync::Arc;
+
+use torii_api::inspect::{InsightSnapshot, InsightSource};
+use torii_api::rollouts::{self, RolloutReconciler};
+use torii_api_types::rollout::RolloutPhase;
+use torii_api_types::status::ReportedZone;
+use torii_reconcile::Reconciler as _;
+use torii_rollout::{Record as _, Rollout};
+use torii_store::ClusterVersion;
+
 use super::{User, detail, role_for, with_teams};
 use crate::fixture::{Fixture, TestResponse};
 
@@ -294,4 +304,59 @@ async fn tenant_cannot_read_the_environment_of_a_gateway() {
         response.text()
     );
     User::admin(&fixture).applies(&document).await;
+}
+
+struct NoZones;
+
+impl InsightSnapshot for NoZones {
+    fn zones(&self) -> Vec<ReportedZone> {
+        Vec::new()
+    }
+}
+
+#[tokio::test]
+async fn rollout_fails_once_a_later_write_lets_its_canaries_open_requests() {
+    for kind in KINDS {
+        let private = route(kind, "admin", "/admin");
+        let open = route(kind, "www", "/");
+        let office = policy(kind, "admin");
+        for (earlier, later) in [(&open, &office), (&office, &open)] {
+            let zones = InsightSource(Arc::new(NoZones));
+            let fixture = with_teams()
+                .await
+                .with_routes(rollouts::routes().with_extension(zones.clone()));
+            let store = &fixture.api.store;
+            store
+                .raise_cluster_version(ClusterVersion::V3, None)
+                .await
+                .unwrap();
+            let admin = User::admin(&fixture);
+            for document in [GATEWAYS, private.as_str(), earlier.as_str()] {
+                admin.applies(document).await;
+            }
+            let moved = route(kind, "admin", "/moved");
+            admin
+                .stores("refuse", "POST", "/torii/rollouts", Some(&moved))
+                .await;
+
+            let reconciler = RolloutReconciler::new(fixture.api.clone(), zones);
+            let now = jiff::Timestamp::now();
+            // The start is not stored, so the rollout cannot reach the check at its completion.
+            let next_status = || {
+                let view = store.view();
+                let plan = reconciler.reconcile(&view, now);
+                let after = view.preview(plan.proposal, now).unwrap().unwrap().0;
+                let mut all: Vec<_> = Rollout::list(&after).collect();
+                all.remove(0).status
+            };
+            assert_eq!(next_status().phase, RolloutPhase::Progressing);
+            admin.applies(later).await;
+            let status = next_status();
+            assert_eq!(status.phase, RolloutPhase::Failed, "{later}");
+            assert!(
+                status.message.contains("removes an address rule"),
+                "{status:?}"
+            );
+        }
+    }
 }
