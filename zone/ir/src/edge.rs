@@ -70,6 +70,22 @@ impl HttpPolicies {
         NONE.clone()
     }
 
+    /// Returns the sources of the policies that can refuse a request.
+    pub fn restrictions(&self) -> impl Iterator<Item = &Source> {
+        self.addresses
+            .iter()
+            .map(|rule| &rule.source)
+            .chain(self.shared_rate_limits.iter().map(|limit| &limit.source))
+            .chain(self.body_limit.iter().flat_map(|limit| &limit.source))
+            .chain(self.authentication.iter().map(|check| &check.source))
+            .chain(
+                self.external_authorization
+                    .iter()
+                    .map(|check| &check.source),
+            )
+            .chain(self.identity_rules.iter().map(|rule| &rule.source))
+    }
+
     /// Returns the login, if the authentication is one.
     pub fn login(&self) -> Option<&Login> {
         match &self.authentication.as_ref()?.method {

@@ -83,10 +83,19 @@ pub(super) fn find<R>(
                 resource: &route.source.resource.key(),
             };
             let field = &*route.source.field;
-            if closed
-                .iter()
-                .any(|other| other.matcher == route.matcher && other.precedence(route).is_lt())
-            {
+            // The canaries of a rollout that restores a target have both, because the match stays closed until its end.
+            let has_policy_of = |other: &ir::Route| {
+                route
+                    .rule
+                    .policies
+                    .restrictions()
+                    .any(|policy| policy.resource == other.source.resource)
+            };
+            if closed.iter().any(|other| {
+                other.matcher == route.matcher
+                    && other.precedence(route).is_lt()
+                    && !has_policy_of(other)
+            }) {
                 let reason = format!(
                     "answers 500 on host {}, because these requests have lost a restriction: add this route to the targetRefs of the policy that reports RequestsClosed",
                     host.domain
