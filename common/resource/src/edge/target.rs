@@ -265,6 +265,11 @@ impl Exemptions {
         Self(routes)
     }
 
+    /// Returns the entries in their order. A route of Gateway API has the name `NAME.NAMESPACE`.
+    pub fn routes(&self) -> &[ExemptRoute] {
+        &self.0
+    }
+
     /// Returns whether a rule of the route with this kind and stored name is exempt.
     pub fn contains(&self, kind: &str, name: &str, rule: Option<&str>) -> bool {
         self.0.iter().any(|route| {

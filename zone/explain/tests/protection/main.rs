@@ -139,6 +139,17 @@ fn exempt_route_does_not_get_requests_of_deleted_one() {
 }
 
 #[test]
+fn exemption_is_reported_while_its_route_is_missing() {
+    for api in APIS {
+        let mut zone = Zone::new(api);
+        zone.write("route app a.com /; policy all edge hook");
+        assert_eq!(zone.unmatched_fields(), ["spec.exemptRoutes[0]"], "{api}");
+        zone.write("route hook a.com /hook");
+        assert!(zone.unmatched_fields().is_empty(), "{api}");
+    }
+}
+
+#[test]
 fn closed_requests_never_open_unreported() {
     for api in APIS {
         for (change, expected) in [

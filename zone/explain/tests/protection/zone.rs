@@ -105,6 +105,15 @@ impl Zone {
         decision
     }
 
+    /// Returns the fields of the references that match nothing.
+    pub(crate) fn unmatched_fields(&self) -> Vec<String> {
+        self.index
+            .unmatched_references(&[])
+            .into_iter()
+            .map(|reference| reference.field)
+            .collect()
+    }
+
     /// Forgets everything but the resources.
     pub(crate) fn restart(&mut self) {
         let all: Vec<_> = self

@@ -154,6 +154,10 @@ impl EdgePolicyTable {
         (!is_same).then_some(targets)
     }
 
+    pub(crate) fn all(&self) -> impl Iterator<Item = &CheckedEdgePolicy> {
+        self.by_key.values()
+    }
+
     pub(crate) fn get(&self, key: &ResourceKey) -> Option<&CheckedEdgePolicy> {
         self.by_key.get(key)
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
-use torii_resource::edge::{self, EdgeTarget};
+use torii_resource::edge::{self, EdgeTarget, ExemptRoute};
 use torii_resource::gateway_api::status::{ObjectStatus, ParentStatus, mesh_gateways};
 use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
 
@@ -29,6 +29,50 @@ pub(super) struct GatewayPolicies {
 }
 
 impl GatewayResolver {
+    /// Returns the entries of `exemptRoutes` that name no route or rule of this zone, each with its policy and index.
+    pub fn unmatched_exemptions(
+        &self,
+        has_kuma_route: impl Fn(&ResourceKey) -> bool,
+    ) -> Vec<(&ResourceKey, usize, &ExemptRoute)> {
+        let mut found = Vec::new();
+        for policy in self.edge.all() {
+            for (index, route) in policy.resolved.exemptions.routes().iter().enumerate() {
+                let is_kuma = !api::is_kind(&route.kind);
+                let is_foreign = route
+                    .namespace
+                    .as_deref()
+                    .is_some_and(|name| name != &*policy.meta.name.namespace);
+                // A tenant must not learn which routes others have.
+                if policy.is_tenant && (is_kuma || is_foreign) {
+                    continue;
+                }
+                let exists = if is_kuma {
+                    policy.targets.iter().any(|target| {
+                        has_kuma_route(&ResourceKey::new(
+                            &route.kind,
+                            &target.key.mesh,
+                            &route.name,
+                        ))
+                    })
+                } else {
+                    self.has_exempt_rule(route)
+                };
+                if !exists {
+                    found.push((&policy.meta.key, index, route));
+                }
+            }
+        }
+        found
+    }
+
+    fn has_exempt_rule(&self, route: &ExemptRoute) -> bool {
+        let section = route.section_name.as_deref();
+        [route.name.clone(), api::copy_name(&route.name)]
+            .iter()
+            .filter_map(|name| self.find_target(&ResourceKey::new(&route.kind, "", name)))
+            .any(|(_, rules)| section.is_none() || rules.iter().any(|(name, _)| *name == section))
+    }
+
     /// Resolves the changed policies, and marks what they are attached to.
     pub(super) fn update_edge_policies(&mut self) {
         for key in std::mem::take(&mut self.edge_inputs.dirty) {

@@ -140,6 +140,25 @@ impl Index {
                 }
             }
         }
+        let has_kuma_route = |key: &ResourceKey| self.egress_inputs.get(key).is_some();
+        for (policy, index, route) in self.gateway_api.unmatched_exemptions(has_kuma_route) {
+            let field = format!("spec.exemptRoutes[{index}]");
+            let rule = match &route.section_name {
+                Some(name) => format!(" with a rule named {name}"),
+                None => String::new(),
+            };
+            let cause = format!(
+                "this zone has no {} {}{rule}: correct the entry, or remove it",
+                route.kind, route.name
+            );
+            let reference = UnmatchedReference {
+                policy: policy.clone(),
+                field: field.clone(),
+                reason: format!("matches nothing: {cause}"),
+                mismatch: Mismatch::Explained(cause),
+            };
+            found.insert((policy.clone(), field), reference);
+        }
         found.into_values().collect()
     }
 }
