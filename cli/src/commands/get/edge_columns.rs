@@ -77,6 +77,8 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                 [
                     column("KIND", |retained| text(&retained["spec"]["policyKind"])),
                     column("POLICY", |retained| text(&retained["spec"]["policyName"])),
+                    column("CLOSED", |retained| retained_requests(retained, true)),
+                    column("UNSERVED", |retained| retained_requests(retained, false)),
                 ]
             }
         }
@@ -94,8 +96,40 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
     }
 }
 
+/// Lists the requests that answer 500, or else those that no route serves.
+fn retained_requests(retained: &Value, is_closed: bool) -> String {
+    let spec: edge::RetainedMatches =
+        serde_json::from_value(retained["spec"].clone()).unwrap_or_default();
+    let selected = spec
+        .matches
+        .iter()
+        .filter(|entry| entry.closed_on.is_some() == is_closed);
+    abbreviate(selected.map(|entry| entry.requests.to_string()).collect())
+}
+
 /// Lists those of `fields` that the spec sets.
 fn present(policy: &Value, fields: &[&str]) -> String {
     let is_set = |field: &&&str| !policy["spec"][**field].is_null();
     Vec::from_iter(fields.iter().filter(is_set).copied()).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn retained_matches_show_their_requests() {
+        let gateway = json!({"kind": "Gateway", "mesh": "", "name": "edge.shop"});
+        let entry = |path: &str, closed_on: &Value| {
+            let port = json!({"gateway": gateway, "number": 80, "protocol": "HTTP"});
+            let requests = json!({"port": port, "hostname": "a.com", "routeHostname": "a.com", "kind": "HttpRoute", "match": {"path": {"prefix": path}}});
+            json!({"requests": requests, "closedOn": closed_on, "since": 0, "awaitsTarget": false})
+        };
+        let matches = [entry("/admin", &gateway), entry("/old", &Value::Null)];
+        let retained = json!({"spec": {"matches": matches}});
+        assert_eq!(retained_requests(&retained, true), "a.com:80/admin");
+        assert_eq!(retained_requests(&retained, false), "a.com:80/old");
+    }
 }

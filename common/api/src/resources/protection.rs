@@ -126,10 +126,12 @@ impl Protection {
             let Some(spec) = spec else {
                 return stored.map(system_change::remove);
             };
+            let (name, namespace) = key.name.rsplit_once('.')?;
             let resource = Resource {
                 labels: Labels::from_iter([
                     (label::ORIGIN, origin),
-                    (label::NAMESPACE, key.name.rsplit('.').next()?),
+                    (label::NAMESPACE, namespace),
+                    (label::DISPLAY_NAME, name),
                 ]),
                 spec: serde_json::to_vec(&spec).ok()?.into(),
                 created: Stamp::default(),
