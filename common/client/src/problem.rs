@@ -4,6 +4,7 @@ use std::fmt;
 
 use torii_api_types::messages::{PAGE_NOT_FOUND, READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 use torii_api_types::problem::{Parameter, ProblemDocument};
+use torii_resource::edge::OnUnprotected;
 
 /// Error title for a mesh that does not exist (control-plane-api §7).
 const MESH_NOT_FOUND_TITLE: &str = "Failed to retrieve Mesh";
@@ -48,6 +49,8 @@ impl ProblemDetails {
                 parameters: document
                     .invalid_parameters
                     .into_iter()
+                    // The detail names the flag that sets this header.
+                    .filter(|entry| entry.field != OnUnprotected::HEADER)
                     .map(|entry| InvalidParameter::locate(entry, &locate))
                     .collect(),
             },
@@ -194,6 +197,15 @@ mod tests {
         let body = serde_json::json!({"title": "Could not", "detail": READ_ONLY_ON_ZONE});
         assert_eq!(summary(&body.to_string()), READ_ONLY_ON_ZONE.trim());
         assert_eq!(summary(""), "400 Bad Request");
+    }
+
+    #[test]
+    fn refusal_omits_hint_for_rest_clients() {
+        let hint = serde_json::json!({"field": OnUnprotected::HEADER, "reason": "set it"});
+        let body = serde_json::json!({"title": "Conflict", "detail": "pass the flag", "invalid_parameters": [hint]});
+        let problem = ProblemDetails::parse(409, body.to_string().as_bytes(), |_, _| String::new());
+        assert!(problem.lines().is_empty());
+        assert_eq!(problem.summary(), "pass the flag");
     }
 
     #[test]
