@@ -176,6 +176,9 @@ class Documents:
             documents.append(kuma_secret if self.is_kuma else secret)
         if config.restriction:
             kind, spec = self.restriction(PLATFORM, config.restriction)
+            if config.exempt_route:
+                namespace = {} if self.is_kuma else {"namespace": config.exempt_route.split("-")[0]}
+                spec = {**spec, "exemptRoutes": [{"kind": self.api, "name": config.exempt_route, **namespace}]}
             documents.append(self.policy(PLATFORM, kind, "edge", "edge", spec))
         if config.max_header_size:
             documents.append(self.policy(PLATFORM, "ClientTrafficPolicy", "edge", "edge", {"headers": {"maxSize": config.max_header_size}}))

@@ -61,7 +61,7 @@ FEATURES = {
     "prune": Feature(["remove TEAM ROUTE|main", "unprotect TEAM ROUTE"]),
     "rejections": Feature(["set-match TEAM ROUTE rejected-regex", "patch rejected", "replace-key shop|blog"], weight=3),
     "authentication": Feature(["protect TEAM ROUTE api-key|password|jwt", "protect TEAM ROUTE missing-secret|dead-issuer|login", "protect-gateway api-key|none", "replace-restrictions NUMBER"]),
-    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "replace-restrictions NUMBER"]),
+    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "exempt TEAM ROUTE", "replace-restrictions NUMBER"]),
     "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki"]),
     "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),

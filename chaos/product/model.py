@@ -93,6 +93,8 @@ class Platform:
     secret_suffix: int = 0
     # A restriction of the whole gateway: `addresses` or `api-key`.
     restriction: str = ""
+    # The name of a route that is exempt from it. A renamed route is not.
+    exempt_route: str = ""
     max_header_size: str = ""
     denies_stock: bool = False
 

@@ -4,7 +4,7 @@ import dataclasses
 from dataclasses import field
 from typing import NamedTuple
 
-from chaos.product.model import BREAKING_PATCHES, EDITED_ROUTES, PLATFORM, TEAMS, ZONES, failover_sources, other, service_name
+from chaos.product.model import BREAKING_PATCHES, EDITED_ROUTES, PLATFORM, TEAMS, ZONES, failover_sources, other, route_name, service_name
 
 # The property that each check belongs to.
 CHECKS = {
@@ -194,10 +194,11 @@ def expectation(state, flow):
 
 def refusal(flow, configs, platforms):
     routes = [config.routes[flow.route] for config in configs]
+    names = {route_name(flow.owner, flow.route, route.suffix) for route in routes}
     if flow.client == "former-partner":
         if all(route.is_protected and route.restriction.method == "api-key" for route in routes):
             return Expectation(None, revoked_key=min(config.key for config in configs) - 1)
-    elif all(route.is_protected for route in routes) or all(platform.restriction for platform in platforms):
+    elif all(route.is_protected for route in routes) or all(platform.restriction and platform.exempt_route not in names for platform in platforms):
         return Expectation(None)
     return None
 

@@ -3,8 +3,14 @@
 import dataclasses
 
 from chaos.product.actions import action
-from chaos.product.model import PLATFORM, Restriction
+from chaos.product.model import PLATFORM, Restriction, route_name
 from chaos.product.session import require
+
+
+def configs_of(session, owner):
+    """Returns all that an owner has written, and the edits that are not written yet."""
+    versions = session.state.versions[owner]
+    return [*versions.configs, session.edited.get(owner, versions.current)]
 
 
 @action()
@@ -19,6 +25,8 @@ def set_backend(session, team, route, service):
 def set_match(session, team, route, match):
     # In Kuma's routes, every prefix comes before a regular expression.
     is_shadowed = match == "regex" and session.documents.is_kuma
+    # The repair would widen an exempt route, which needs a confirmation.
+    require(not is_shadowed or not any(platform.exempt_route.startswith(f"{team}-{route}-") for platform in configs_of(session, PLATFORM)))
     session.edit(team).routes[route].match = "shadowed-regex" if is_shadowed else match
 
 
@@ -85,6 +93,15 @@ def patch(session, name):
 @action()
 def protect_gateway(session, method):
     session.edit(PLATFORM).restriction = "" if method == "none" else method
+
+
+@action()
+def exempt(session, team, route):
+    """Restricts the gateway, except for one route under its stored name."""
+    require(all(config.routes[route].match != "shadowed-regex" for config in configs_of(session, team)))
+    platform = session.edit(PLATFORM)
+    platform.restriction = platform.restriction or "addresses"
+    platform.exempt_route = route_name(team, route, session.state.versions[team].current.routes[route].suffix)
 
 
 @action()
