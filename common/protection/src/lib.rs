@@ -14,6 +14,7 @@ mod replaced;
 mod retain;
 mod route;
 mod search;
+mod targets;
 
 pub use index::ProtectionIndex;
 pub use loss::{Loss, LossCause};
