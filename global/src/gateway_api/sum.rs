@@ -3,7 +3,7 @@
 //! A condition reports a fault if any zone does. Otherwise it is `Unknown` while a zone is
 //! disconnected or behind, and else it has the value that it has in all zones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::gateway_api::{is_fault, is_negative, reason, unknown};
 use torii_resource::gateway_api::GatewayAddress;
@@ -12,7 +12,7 @@ use torii_resource::gateway_api::status::{
 };
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
-const MAX_ADDRESSES: usize = 16;
+pub(super) const MAX_ADDRESSES: usize = 16;
 /// Number of zones that a message names, and the characters that it takes from each.
 const MAX_NAMED_ZONES: usize = 8;
 const MAX_DETAIL_CHARS: usize = 900;
@@ -170,20 +170,6 @@ pub(super) fn gateway(
             ..listener.clone()
         }
     });
-    // Without any address, external-dns would delete the record of a zone that still serves.
-    let has_other = answers.iter().any(|answer| {
-        !is_drained(answer.zone) && answer.value.is_some_and(|own| !own.addresses.is_empty())
-    });
-    let serving = answers
-        .iter()
-        .filter(|answer| !has_other || !is_drained(answer.zone));
-    let addresses = serving
-        .filter_map(|answer| answer.value)
-        .flat_map(|status| &status.addresses);
-    let addresses: BTreeSet<_> = addresses
-        .map(|address| (&address.value, &address.r#type))
-        .collect();
-    let addresses = addresses.into_iter().take(MAX_ADDRESSES);
     let own = answers
         .iter()
         .map(|answer| answer.part(|status| Some(&*status.conditions)));
@@ -193,10 +179,92 @@ pub(super) fn gateway(
         attached_listener_sets: statuses()
             .filter_map(|status| status.attached_listener_sets)
             .max(),
-        addresses: Vec::from_iter(addresses.map(|(value, r#type)| GatewayAddress {
-            r#type: r#type.clone(),
-            value: value.clone(),
-        })),
+        addresses: addresses(answers, is_drained).listed,
         ..ObjectStatus::default()
+    }
+}
+
+/// The addresses of a Gateway in all its zones.
+pub(super) struct Addresses<'a> {
+    /// At most [`MAX_ADDRESSES`], sorted.
+    pub(super) listed: Vec<GatewayAddress>,
+    /// The number of addresses that did not fit, by zone.
+    pub(super) omitted: BTreeMap<&'a str, usize>,
+}
+
+/// Takes one address from each zone in turn, so that no zone can displace another.
+pub(super) fn addresses<'a>(
+    answers: &[ZoneAnswer<'a, &ObjectStatus>],
+    is_drained: impl Fn(&str) -> bool,
+) -> Addresses<'a> {
+    let mut candidates = Vec::new();
+    for answer in answers {
+        let Some(status) = answer.value else { continue };
+        let sorted: BTreeSet<_> = status
+            .addresses
+            .iter()
+            .map(|address| (&address.value, &address.r#type))
+            .collect();
+        for (turn, address) in sorted.into_iter().enumerate() {
+            candidates.push((turn, answer.zone, address));
+        }
+    }
+    // Without any address, external-dns would delete the record of a zone that still serves.
+    if candidates.iter().any(|&(_, zone, _)| !is_drained(zone)) {
+        candidates.retain(|&(_, zone, _)| !is_drained(zone));
+    }
+    candidates.sort_unstable();
+    let mut chosen = BTreeSet::new();
+    let mut omitted = BTreeMap::<_, usize>::new();
+    for (_, zone, address) in candidates {
+        if chosen.len() < MAX_ADDRESSES {
+            chosen.insert(address);
+        } else if !chosen.contains(&address) {
+            *omitted.entry(zone).or_default() += 1;
+        }
+    }
+    let listed = chosen.into_iter().map(|(value, r#type)| GatewayAddress {
+        r#type: r#type.clone(),
+        value: value.clone(),
+    });
+    Addresses {
+        listed: listed.collect(),
+        omitted,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zone_with_many_addresses_displaces_no_other_zone() {
+        let status = |network: &str, count: usize| ObjectStatus {
+            addresses: (0..count)
+                .map(|host| GatewayAddress {
+                    r#type: None,
+                    value: format!("{network}.{host}"),
+                })
+                .collect(),
+            ..ObjectStatus::default()
+        };
+        let zones = [
+            ("east", status("192.0.2", 16)),
+            ("west", status("203.0.113", 2)),
+        ];
+        let answers = zones.each_ref().map(|(zone, status)| ZoneAnswer {
+            zone,
+            freshness: Freshness::Current,
+            value: Some(status),
+        });
+        let all = addresses(&answers, |_| false);
+        assert_eq!(all.listed.len(), MAX_ADDRESSES);
+        assert!(all.listed.ends_with(&zones[1].1.addresses));
+        assert_eq!(all.omitted, BTreeMap::from([("east", 2)]));
+        assert!(
+            addresses(&answers, |zone| zone == "west")
+                .omitted
+                .is_empty()
+        );
     }
 }

@@ -300,9 +300,9 @@ impl Summary {
                 ];
             }
             "Gateway" | "ListenerSet" => {
-                let is_drained =
-                    |name: &str| self.zones.get(name).is_some_and(|zone| zone.is_drained);
-                status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED], is_drained);
+                status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED], |zone| {
+                    self.is_drained(zone)
+                });
             }
             "BackendTLSPolicy" => status.parents = ancestors(answers),
             _ if id.is_edge() => status = self.sum_edge(id, object, answers),

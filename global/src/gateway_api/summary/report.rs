@@ -71,6 +71,13 @@ impl Summary {
         if is_gateway(id) {
             problems.extend(unserved_problem(object, &zones, &answers));
             problems.extend(self.skipped_zone_problems(object, &zones));
+            for (zone, count) in sum::addresses(&answers, |zone| self.is_drained(zone)).omitted {
+                let reason = format!(
+                    "status.addresses lacks {count} of the addresses of zone {zone}, because it holds at most {}. Put a load balancer with fewer addresses in front of the proxies",
+                    sum::MAX_ADDRESSES
+                );
+                problems.push(warning(object, reason));
+            }
             for answer in answers {
                 let status = sum::gateway(&[answer], &[PROGRAMMED], |_| false);
                 gateways.push(GatewayInZone::new(&id.name, answer.zone, &status));
@@ -79,6 +86,10 @@ impl Summary {
         if !gateways.is_empty() || !problems.is_empty() {
             self.reports.insert(id.clone(), (gateways, problems));
         }
+    }
+
+    pub(super) fn is_drained(&self, zone: &str) -> bool {
+        self.zones.get(zone).is_some_and(|zone| zone.is_drained)
     }
 
     /// Returns the problems with parents that this control plane does not have.
