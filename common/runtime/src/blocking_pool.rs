@@ -1,21 +1,20 @@
 //! Bounded pool for CPU-heavy work whose size a client controls, such as parsing a document.
 //!
 //! The work runs outside the async workers, which also serve `/healthy`, and uses at most half of
-//! the CPUs (at least one).
+//! the CPUs (at least one). Each [user](current_user) has one thread and a share of the queue.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
-use tokio::sync::Semaphore;
+use crate::shares::{FairSemaphore, ShareLimits, current_user};
 
 /// Inputs of at most this many bytes run inline, because switching threads would cost more.
 pub const MAX_INLINE_BYTES: usize = 4 * 1024;
 /// Maximum total size in bytes of the queued and running inputs in this process.
 const MAX_QUEUED_BYTES: usize = 64 * 1024 * 1024;
 
-/// The blocking pool's queue is full.
+/// The blocking pool's queue is full, or the user's share of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node is overloaded; try again in a few seconds")]
+#[error("this node is overloaded, or busy with your other requests; try again in a few seconds")]
 pub struct Overloaded;
 
 /// One pool per process, because all work shares the same CPUs.
@@ -45,17 +44,23 @@ where
 
 /// A concurrency limit with a queue that is bounded in bytes.
 struct Pool {
-    permits: Arc<Semaphore>,
-    queued_bytes: Arc<AtomicUsize>,
-    max_bytes: usize,
+    threads: FairSemaphore,
+    queued_bytes: FairSemaphore,
 }
 
 impl Pool {
-    fn new(permits: usize, max_bytes: usize) -> Self {
+    fn new(threads: usize, max_bytes: usize) -> Self {
         Self {
-            permits: Arc::new(Semaphore::new(permits)),
-            queued_bytes: Arc::default(),
-            max_bytes,
+            threads: FairSemaphore::new(ShareLimits {
+                total: threads,
+                all_users: (threads - 1).max(1),
+                per_user: 1,
+            }),
+            queued_bytes: FairSemaphore::new(ShareLimits {
+                total: max_bytes,
+                all_users: max_bytes / 4 * 3,
+                per_user: max_bytes / 4,
+            }),
         }
     }
 
@@ -67,8 +72,11 @@ impl Pool {
         if size <= MAX_INLINE_BYTES {
             return Ok(work());
         }
-        let reservation = self.reserve(size).ok_or(Overloaded)?;
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        let reservation = self
+            .queued_bytes
+            .try_acquire(current_user(), size)
+            .ok_or(Overloaded)?;
+        let permit = self.threads.acquire(current_user(), 1).await;
         let task = tokio::task::spawn_blocking(move || {
             let _guards = (reservation, permit);
             work()
@@ -80,36 +88,15 @@ impl Pool {
             Err(_) => Err(Overloaded),
         }
     }
-
-    fn reserve(&self, size: usize) -> Option<Reservation> {
-        let reservation = Reservation {
-            queued_bytes: Arc::clone(&self.queued_bytes),
-            size,
-        };
-        let before = self.queued_bytes.fetch_add(size, Ordering::Relaxed);
-        // On overflow, dropping the reservation releases the bytes again.
-        (before.saturating_add(size) <= self.max_bytes).then_some(reservation)
-    }
-}
-
-/// Bytes counted against the queue limit until this is dropped.
-struct Reservation {
-    queued_bytes: Arc<AtomicUsize>,
-    size: usize,
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.queued_bytes.fetch_sub(self.size, Ordering::Relaxed);
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
+    use std::sync::{Arc, mpsc};
     use std::thread;
 
     use super::*;
+    use crate::shares::on_behalf_of;
 
     #[tokio::test]
     async fn only_large_input_runs_on_blocking_thread() {
@@ -151,6 +138,28 @@ mod tests {
         assert_eq!(pool.run(size, || 3).await, Err(Overloaded));
         release.send(()).unwrap();
         assert_eq!(second.await, Ok(2));
-        assert_eq!(pool.queued_bytes.load(Ordering::Relaxed), 0);
+        assert!(pool.queued_bytes.try_acquire(None, 2 * size).is_some());
+    }
+
+    #[tokio::test]
+    async fn user_fills_only_one_share_of_queue_and_admins_keep_reserve() {
+        let size = MAX_INLINE_BYTES + 1;
+        let pool = Pool::new(1, 4 * size);
+        let busy = pool.threads.acquire(None, 1).await;
+        let users = [
+            Some("ann"),
+            Some("ann"),
+            Some("bob"),
+            Some("cy"),
+            Some("di"),
+            None,
+        ];
+        let requests =
+            users.map(|user| on_behalf_of(user.map(str::to_owned), pool.run(size, || ())));
+        let mut results = futures::future::join_all(requests);
+        assert!(futures::poll!(&mut results).is_pending());
+        drop(busy);
+        let accepted: Vec<_> = results.await.iter().map(Result::is_ok).collect();
+        assert_eq!(accepted, [true, false, true, true, false, true]);
     }
 }

@@ -20,6 +20,7 @@ pub mod rejection_log;
 mod retry_queue;
 pub mod server;
 pub mod settings;
+pub mod shares;
 pub mod shutdown;
 mod signals;
 pub mod task;

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::sync::Semaphore;
 
 use torii_api::resources::protection::Protection;
 use torii_api::resources::system_change;
@@ -19,6 +18,7 @@ use torii_api::{PlanSource, Problem, ProposedChange};
 use torii_api_types::plan::{PlanEffects, PlanParameters};
 use torii_kds::scope::SyncOrigin;
 use torii_resource::{Mode, Revision};
+use torii_runtime::shares::{FairSemaphore, ShareLimits, current_user};
 use torii_runtime::{blocking_pool, clock};
 use torii_status_proto::status::v1::{PlanQuery, PlannedChange};
 use torii_store::{Batch, Change, Proposal, Store, View};
@@ -42,7 +42,7 @@ pub(crate) struct ZonePlanner {
     engine: EngineHandle,
     snapshots: SnapshotCache,
     traffic: TrafficCounters,
-    permit: Arc<Semaphore>,
+    permit: Arc<FairSemaphore>,
     /// Shared with the writers of the store.
     pub(crate) protection: Arc<Protection>,
 }
@@ -62,7 +62,11 @@ impl ZonePlanner {
             engine,
             snapshots,
             traffic,
-            permit: Arc::new(Semaphore::new(1)),
+            permit: Arc::new(FairSemaphore::new(ShareLimits {
+                total: 1,
+                all_users: 1,
+                per_user: 1,
+            })),
         }
     }
 
@@ -124,7 +128,7 @@ impl ZonePlanner {
         revision: Revision,
         evaluate: impl FnOnce(&Self, &mut Candidate) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        let permit = tokio::time::timeout(MAX_WAIT, self.permit.clone().acquire_owned()).await;
+        let permit = tokio::time::timeout(MAX_WAIT, self.permit.acquire(current_user(), 1)).await;
         let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
         // The changes are relative to the store, which the engine may be behind.
         let mut progress = self.engine.progress();

@@ -406,7 +406,7 @@ fn owner(rollout: &Rollout) -> Option<BatchOwner> {
     })
 }
 
-pub(super) const fn user_name(identity: &Identity) -> Option<&String> {
+pub(crate) const fn user_name(identity: &Identity) -> Option<&String> {
     match identity {
         Identity::User { name, .. } => Some(name),
         _ => None,

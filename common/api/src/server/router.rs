@@ -9,9 +9,9 @@ use axum::response::{IntoResponse, Response};
 use http::uri::PathAndQuery;
 use http::{Method, Uri};
 use torii_audit::Via;
-use torii_auth::Action;
+use torii_auth::{Action, Principal};
 use torii_resource::Access;
-use torii_runtime::RejectionLog;
+use torii_runtime::{RejectionLog, shares};
 use tower::Layer as _;
 use tower::util::MapRequestLayer;
 use utoipa_axum::routes;
@@ -22,6 +22,7 @@ use crate::authn::authn_layer::require_authentication;
 use crate::inspect::hostnames;
 use crate::login;
 use crate::resources::{batch, delete_preview, history, watch};
+use crate::rollouts::admission::user_name;
 use crate::server::openapi::{self, ServedDocument};
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
@@ -43,6 +44,7 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
         .with_extension(document)
         .into_router(&api)
         .fallback(|| async { http_errors::not_found() })
+        .layer(middleware::from_fn_with_state(api.clone(), charge_user))
         .with_state(api.clone());
     let rejections = RejectionLog::new(server);
     let router = require_authentication(router, api.clone(), rejections.clone());
@@ -102,6 +104,19 @@ fn system_routes() -> Routes {
         .route(Action::ManageStore, || routes!(maintenance::list_keys))
         .route(Action::ManageStore, || routes!(maintenance::rotate_keys))
         .route(Action::ManageStore, || routes!(maintenance::compact))
+}
+
+/// Counts the work of a request against the shares of its user, unless that is an admin.
+async fn charge_user(State(api): State<Api>, request: Request, next: Next) -> Response {
+    let user = match request
+        .extensions()
+        .get::<Principal>()
+        .map(Principal::identity)
+    {
+        Some(identity) if !api.permissions(identity).is_admin() => user_name(identity).cloned(),
+        _ => None,
+    };
+    shares::on_behalf_of(user, next.run(request)).await
 }
 
 /// Applies the request timeout. A read that times out has failed, but the outcome of a write is

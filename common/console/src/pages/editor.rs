@@ -17,7 +17,7 @@ use torii_api_types::rollout::StartedRollout;
 use torii_auth::AccessVerb;
 use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
 use torii_resource::{Document, Outcome, Resource, ResourceKey, Stamp};
-use torii_runtime::blocking_pool;
+use torii_runtime::{blocking_pool, shares};
 
 use super::confirmation::{self, Confirmation};
 use super::examples;
@@ -127,7 +127,9 @@ async fn process(
     form: &mut EditForm,
 ) -> Result<Response, Feedback> {
     let text = form.text.clone();
-    let parsed = blocking_pool::run(text.len(), move || parse(&text)).await;
+    let user = (!request.access.admin).then(|| request.access.name.clone());
+    let parsing = blocking_pool::run(text.len(), move || parse(&text));
+    let parsed = shares::on_behalf_of(user, parsing).await;
     let document = parsed
         .map_err(|error| invalid(StatusCode::SERVICE_UNAVAILABLE, 0, error.to_string()))??;
     let (key, is_new) = (&document.resource.key, address.name.is_empty());

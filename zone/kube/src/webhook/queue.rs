@@ -1,15 +1,14 @@
 //! Reads request bodies within a memory budget. A request that does not fit waits for its turn,
 //! because the API server does not retry a failed webhook call.
 
-use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Bytes, HttpBody as _, to_bytes};
 use axum::extract::Request;
 use axum::http::StatusCode;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use torii_runtime::shares::{FairSemaphore, ShareLimits, SharePermit};
 use torii_runtime::{PeerInfo, blocking_pool};
 
 /// Maximum request size in bytes. It fits the old and the new version of a 1.5 MiB object, with
@@ -27,23 +26,25 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Memory budget for the request bodies of one webhook.
 #[derive(Debug)]
 pub(super) struct BodyQueue {
-    budget: Arc<Semaphore>,
-    /// Remaining share of each source IP, so that one that stalls its bodies delays only itself.
-    shares: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
+    /// Each source IP has a share, so that one that stalls its bodies delays only itself.
+    budget: FairSemaphore,
 }
 
 /// A request body. Its bytes return to the budget when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct QueuedBody {
     bytes: Bytes,
-    permits: Option<Arc<[OwnedSemaphorePermit; 2]>>,
+    permits: Option<Arc<SharePermit>>,
 }
 
 impl BodyQueue {
     pub(super) fn new() -> Self {
         Self {
-            budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
-            shares: Mutex::default(),
+            budget: FairSemaphore::new(ShareLimits {
+                total: BUDGET_BYTES,
+                all_users: BUDGET_BYTES,
+                per_user: MAX_BODY_BYTES as usize,
+            }),
         }
     }
 
@@ -70,25 +71,12 @@ impl BodyQueue {
     }
 
     /// Waits for `size` bytes of the budget. A small body needs none.
-    async fn reserve(&self, source: IpAddr, size: u32) -> Option<Arc<[OwnedSemaphorePermit; 2]>> {
+    async fn reserve(&self, source: IpAddr, size: u32) -> Option<Arc<SharePermit>> {
         if size <= MAX_SMALL_BYTES {
             return None;
         }
-        // The semaphores are never closed.
-        let share = self.share(source).acquire_many_owned(size).await.ok()?;
-        let budget = Arc::clone(&self.budget).acquire_many_owned(size);
-        Some(Arc::new([share, budget.await.ok()?]))
-    }
-
-    fn share(&self, source: IpAddr) -> Arc<Semaphore> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(share) = shares.get(&source).and_then(Weak::upgrade) {
-            return share;
-        }
-        shares.retain(|_, share| share.strong_count() > 0);
-        let share = Arc::new(Semaphore::new(MAX_BODY_BYTES as usize));
-        shares.insert(source, Arc::downgrade(&share));
-        share
+        let permit = self.budget.acquire(Some(source.to_string()), size).await;
+        Some(Arc::new(permit))
     }
 }
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use http::StatusCode;
-use tokio::sync::Semaphore;
 use torii_api_types::parameters::OwnerParameters;
 use torii_api_types::plan::{Plan, PlanEffects, PlanParameters};
 use torii_auth::{AccessVerb, Action, Target};
 use torii_resource::kinds::{MeshProxyPatch, ProxyTemplate};
 use torii_resource::{JsonKind as _, Kind as _};
 use torii_runtime::clock;
+use torii_runtime::shares::{FairSemaphore, ShareLimits, current_user};
 use torii_store::{Batch, Outcome, View};
 
 use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
@@ -25,7 +25,11 @@ use crate::server::json;
 use crate::server::problem::Problem;
 
 /// Maximum number of plans that a node works on at a time. Others wait.
-const MAX_CONCURRENT_PLANS: usize = 2;
+const MAX_CONCURRENT_PLANS: ShareLimits = ShareLimits {
+    total: 3,
+    all_users: 2,
+    per_user: 1,
+};
 
 /// A change that has passed admission, and that is not stored.
 #[derive(Clone, Debug)]
@@ -53,7 +57,7 @@ pub trait PlanSource: Send + Sync + 'static {
 #[derive(Clone)]
 pub struct Planner {
     source: Arc<dyn PlanSource>,
-    permits: Arc<Semaphore>,
+    permits: Arc<FairSemaphore>,
 }
 
 impl Planner {
@@ -61,7 +65,7 @@ impl Planner {
     pub fn new(source: impl PlanSource) -> Self {
         Self {
             source: Arc::new(source),
-            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_PLANS)),
+            permits: Arc::new(FairSemaphore::new(MAX_CONCURRENT_PLANS)),
         }
     }
 }
@@ -170,7 +174,7 @@ async fn effects(
         return Err(permissions.denied(&action, hint).into());
     }
 
-    let _permit = planner.permits.acquire().await;
+    let _permit = planner.permits.acquire(current_user(), 1).await;
     let before = admitted.view;
     let after = before.preview(admitted.proposal, clock::now());
     let after = after.map_err(|error| Problem::bad_request(error.to_string()))?;
