@@ -23,6 +23,11 @@ use crate::tokens::token_records::{self, TokenRecord};
 const MAX_LOGINS_PER_USER: usize = 250;
 /// Maximum number of unexpired logins of one provider, so that CI jobs cannot lock people out.
 const MAX_LOGINS_PER_PROVIDER: usize = 2500;
+/// The last logins of a provider go only to users who have fewer than [`MAX_SCARCE_LOGINS_PER_USER`].
+const SCARCE_LOGINS: usize = 500;
+const MAX_SCARCE_LOGINS_PER_USER: usize = 3;
+/// Further logins of a provider that only admins get.
+const ADMIN_RESERVE: usize = 250;
 
 /// Issues a user token, and returns it after its record is committed.
 ///
@@ -44,7 +49,11 @@ pub(super) async fn issue(
     };
     let id = match earlier_login(&records, new)? {
         Some(earlier) => earlier,
-        None => check_quota(&records, &provider.rules.prefix, &user.name).map(|()| new)?,
+        None => {
+            let is_admin = api.permissions(&user.clone().identity()).is_admin();
+            check_quota(&records, &provider.rules.prefix, &user.name, is_admin)?;
+            new
+        }
     };
     let jwt = keys.issue_login(&user, id, now);
     let jwt = jwt.map_err(|error| Problem::unavailable(error.to_string()))?;
@@ -89,20 +98,35 @@ fn earlier_login(records: &[TokenRecord], new: LoginId) -> Result<Option<LoginId
 }
 
 /// Revoked logins count too, because each stays on the revocation list until it has expired.
-fn check_quota(records: &[TokenRecord], prefix: &str, user: &str) -> Result<(), Problem> {
+fn check_quota(
+    records: &[TokenRecord],
+    prefix: &str,
+    user: &str,
+    is_admin: bool,
+) -> Result<(), Problem> {
     let of_provider = records
         .iter()
         .filter(|record| record.name.starts_with(prefix));
-    let of_user = of_provider.clone().filter(|record| record.name == user);
-    let (owner, limit) = if of_user.count() >= MAX_LOGINS_PER_USER {
+    let of_user = of_provider
+        .clone()
+        .filter(|record| record.name == user)
+        .count();
+    let provider_limit = if is_admin {
+        MAX_LOGINS_PER_PROVIDER + ADMIN_RESERVE
+    } else if of_user < MAX_SCARCE_LOGINS_PER_USER {
+        MAX_LOGINS_PER_PROVIDER
+    } else {
+        MAX_LOGINS_PER_PROVIDER - SCARCE_LOGINS
+    };
+    let (owner, limit) = if of_user >= MAX_LOGINS_PER_USER {
         (user, MAX_LOGINS_PER_USER)
-    } else if of_provider.count() >= MAX_LOGINS_PER_PROVIDER {
-        ("the provider", MAX_LOGINS_PER_PROVIDER)
+    } else if of_provider.count() >= provider_limit {
+        ("the provider", provider_limit)
     } else {
         return Ok(());
     };
     let detail = format!(
-        "{owner} has {limit} logins that have not expired; try again later, or shorten sessionDuration"
+        "{owner} has at least {limit} logins that have not expired; try again later, or shorten sessionDuration"
     );
     Err(Problem::new(
         StatusCode::TOO_MANY_REQUESTS,
@@ -187,11 +211,21 @@ mod tests {
     #[test]
     fn full_quota_affects_only_its_user_or_provider() {
         let of_user = records((0..MAX_LOGINS_PER_USER).map(|_| "oidc:ci:a".to_owned()));
-        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:a").is_err());
-        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:b").is_ok());
+        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:a", false).is_err());
+        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:b", false).is_ok());
         let jobs = records((0..MAX_LOGINS_PER_PROVIDER).map(|job| format!("oidc:ci:{job}")));
-        assert!(check_quota(&jobs, "oidc:ci:", "oidc:ci:a").is_err());
-        assert!(check_quota(&jobs, "oidc:corp:", "oidc:corp:a").is_ok());
+        assert!(check_quota(&jobs, "oidc:ci:", "oidc:ci:a", false).is_err());
+        assert!(check_quota(&jobs, "oidc:corp:", "oidc:corp:a", false).is_ok());
+    }
+
+    #[test]
+    fn busy_users_leave_logins_for_others_and_admins() {
+        let jobs = |count: usize| records((0..count).map(|job| format!("oidc:ci:{}", job % 20)));
+        let scarce = jobs(MAX_LOGINS_PER_PROVIDER - SCARCE_LOGINS);
+        assert!(check_quota(&scarce, "oidc:ci:", "oidc:ci:0", false).is_err());
+        assert!(check_quota(&scarce, "oidc:ci:", "oidc:ci:a", false).is_ok());
+        let full = jobs(MAX_LOGINS_PER_PROVIDER);
+        assert!(check_quota(&full, "oidc:ci:", "oidc:ci:a", true).is_ok());
     }
 
     #[test]
