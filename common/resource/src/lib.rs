@@ -29,6 +29,7 @@ pub mod secret_refs;
 pub mod served_hostnames;
 pub mod service_state;
 pub mod targetref;
+pub mod tenancy;
 pub mod tunnel;
 mod validation;
 pub mod zone_scope;

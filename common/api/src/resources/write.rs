@@ -26,6 +26,7 @@ use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
 use crate::resources::protection::{self, Delivery};
+use crate::resources::quota;
 use crate::resources::system_change::split_into_proposals;
 use crate::rollouts::admission::Admission;
 use crate::rollouts::requirements::check_plain_write;
@@ -389,8 +390,8 @@ pub(crate) async fn admit(
     let view = api.store.linearizable().await.map_err(read_error)?;
     let intents = &*with_pruned(api, principal, &view, intents, owner)?;
     let policy = api.access.at(&view);
-    let can_write =
-        authz::write::check_dry_run(write_context(api, principal, &view, &policy), intents)?;
+    let context = write_context(api, principal, &view, &policy);
+    let can_write = authz::write::check_dry_run(context, intents)?;
     let mut input = plan_input(api, principal, &view, owner);
     if !can_write {
         // Hooks look at secrets and generate keys, which a reader must not make them do.
@@ -398,6 +399,9 @@ pub(crate) async fn admit(
         input.author = Author::Reader;
     }
     let mut proposal = plan(input, intents).map_err(BatchError::Intents)?;
+    if can_write {
+        quota::check(context, &proposal.changes[..intents.len()])?;
+    }
     Ok(AdmittedBatch {
         removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
         requested: intents.len(),
@@ -453,6 +457,7 @@ pub(crate) fn plan_authorized(
     let mut guards = authz::write::check(context, intents)?;
     let mut proposal =
         plan(plan_input(api, principal, view, owner), intents).map_err(BatchError::Intents)?;
+    quota::check(context, &proposal.changes[..intents.len()])?;
     proposal.by = actor(principal);
     guards.extend(authz::write::check_dependents(
         context,

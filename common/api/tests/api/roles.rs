@@ -6,6 +6,7 @@ mod granting;
 mod kong_mesh;
 mod protection;
 mod prune;
+mod quota;
 mod reads;
 mod writes;
 
