@@ -88,6 +88,7 @@ fn store_config(config: &GlobalConfig, node_dir: &NodeDir) -> StoreConfig {
     let mut store = StoreConfig::replicated(&local, members, config.store_dir(), keys);
     store.join = join;
     store.is_user_kind = torii_resource::registry::is_user_kind;
+    store.history_share = torii_resource::tenancy::history_share;
     store.timeouts = config.raft_timeouts;
     // A request must be able to outlast an election.
     store.request_timeout = store.request_timeout.max(store.timeouts.election() * 3);

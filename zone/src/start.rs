@@ -178,6 +178,7 @@ pub async fn run(
     }
     let store_config = StoreConfig {
         is_user_kind: torii_resource::registry::is_user_kind,
+        history_share: torii_resource::tenancy::history_share,
         ..StoreConfig::single(&config.name, store_dir)
     };
     let store = Store::open(store_config, None).await?;

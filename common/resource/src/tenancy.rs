@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::labels::Labels;
 use crate::meta::label;
-use crate::{ResourceKey, gateway_api};
+use crate::{Resource, ResourceKey, gateway_api};
 
 /// The narrowest scope of a resource that a binding can give to a team.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,4 +42,9 @@ impl fmt::Display for Tenancy<'_> {
             Self::Global => f.write_str("the global scope"),
         }
     }
+}
+
+/// Names the share of the store's history that the changes of a resource use.
+pub fn history_share(resource: &Resource) -> String {
+    Tenancy::of(&resource.key, &resource.labels).to_string()
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use torii_core::KindName;
+use torii_core::{KindName, Resource};
 
 use crate::cluster::members::{Member, node_id};
 use crate::disk::encryption::StoreKeys;
@@ -40,6 +40,9 @@ pub struct StoreConfig {
     /// history that [`Store::user_view_at`](crate::Store::user_view_at) reads. By default, operators
     /// write every kind.
     pub is_user_kind: fn(&KindName) -> bool,
+    /// Names the share of that history that the changes of a resource use. The largest share loses its
+    /// oldest revision first. By default, there is only one.
+    pub history_share: fn(&Resource) -> String,
     /// Number of log entries between snapshots.
     pub snapshot_interval_entries: u64,
     /// Number of log entries retained before a snapshot, so that slightly lagging followers can
@@ -77,6 +80,7 @@ impl StoreConfig {
             history_max_bytes: 64 << 20,
             history_max_age: None,
             is_user_kind: |_| true,
+            history_share: |_| String::new(),
             snapshot_interval_entries: 5_000,
             snapshot_retained_entries: 1_000,
             snapshot_chunk_bytes: 1 << 20,

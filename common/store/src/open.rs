@@ -114,6 +114,7 @@ pub(crate) async fn open(
         max_bytes: config.history_max_bytes,
         max_age: config.history_max_age,
         is_user_kind: config.is_user_kind,
+        history_share: config.history_share,
     });
     let snapshots = Arc::clone(&snapshot_store);
     let state_machine = StateMachine::new(

@@ -175,9 +175,13 @@ impl WatchHub {
         let shared = self.read();
         let oldest = shared.ring.oldest_user_revision(&shared.view);
         let newest = shared.view.revision();
-        if let Some(requested) = [to, after]
-            .into_iter()
-            .find(|requested| !(oldest..=newest).contains(requested))
+        // A quiet team's revision outlives the later ones of a busy team.
+        let is_retained =
+            to.0.checked_sub(1) == Some(after.0) && shared.ring.between(after, to).next().is_some();
+        if !is_retained
+            && let Some(requested) = [to, after]
+                .into_iter()
+                .find(|requested| !(oldest..=newest).contains(requested))
         {
             return Err(RevisionUnavailable {
                 requested,

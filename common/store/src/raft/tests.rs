@@ -41,6 +41,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
                 max_bytes: 1 << 20,
                 max_age: None,
                 is_user_kind: |kind| kind.as_str() == "Mesh",
+                history_share: |_| String::new(),
             }),
             StoreKeys::from_secret([7; 32]),
             false,
@@ -68,6 +69,7 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
         max_bytes: 1,
         max_age: None,
         is_user_kind: |kind| kind.as_str() == "Mesh",
+        history_share: |_| String::new(),
     };
     let watch_hub = WatchHub::new(limits);
     let mut state_machine = StateMachine::new(Arc::new(snapshots), None, watch_hub, keys, true);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use torii_core::{KindName, Revision};
+use torii_core::{KindName, Resource, Revision};
 
 use super::Batch;
 use crate::state::{State, View};
@@ -21,6 +21,8 @@ pub(crate) struct RetentionLimits {
     pub(crate) max_age: Option<Duration>,
     /// Selects the kinds whose changes are kept in the user history.
     pub(crate) is_user_kind: fn(&KindName) -> bool,
+    /// Names the share of the user history that the changes of a resource use.
+    pub(crate) history_share: fn(&Resource) -> String,
 }
 
 /// Returns whether `batch` is older than `age` at time `now`.

@@ -19,7 +19,8 @@ pub(crate) struct RetainedBatches {
     pub(crate) recent: Vec<Arc<Batch>>,
     /// Older batches that contain operator writes.
     pub(crate) user_batches: Vec<Arc<Batch>>,
-    /// Revision after which `user_batches` is complete, or `None` if they were not retained.
+    /// Revision after which `user_batches` is complete. If `None`, it is that of the first one: see
+    /// `UserHistory::export`.
     pub(crate) user_batches_since: Option<Revision>,
 }
 
@@ -74,8 +75,9 @@ impl Ring {
             .recent
             .into_iter()
             .for_each(|batch| self.push(batch));
+        let marker = history.user_batches.first().map(|batch| batch.revision);
         // If the limits have shrunk, there may be a gap between the older batches and the window.
-        if let Some(since) = history.user_batches_since
+        if let Some(since) = history.user_batches_since.or(marker)
             && self.user_history.oldest_revision().next() == first
         {
             let mut user_history = UserHistory::since(since);
@@ -104,10 +106,11 @@ impl Ring {
     }
 
     pub(super) fn export(&self) -> RetainedBatches {
+        let (user_batches, user_batches_since) = self.user_history.export();
         RetainedBatches {
             recent: self.batches.iter().cloned().collect(),
-            user_batches: self.user_history.to_vec(),
-            user_batches_since: Some(self.user_history.oldest_revision()),
+            user_batches,
+            user_batches_since,
         }
     }
 

@@ -10,6 +10,7 @@ fn hub(batches: usize, bytes: usize) -> WatchHub {
         max_bytes: bytes,
         max_age: age,
         is_user_kind: |kind| kind.as_str() == "Mesh",
+        history_share: |resource| resource.key.name.clone(),
     })
 }
 
@@ -148,6 +149,7 @@ fn batches_are_evicted_by_age() {
         max_bytes: usize::MAX,
         max_age: Some(Duration::from_secs(10)),
         is_user_kind: |kind| kind.as_str() == "Mesh",
+        history_share: |resource| resource.key.name.clone(),
     });
     for (revision, second) in [(1, 0), (2, 8), (3, 15), (4, 18)] {
         let mut batch = batch(revision);
@@ -190,7 +192,7 @@ fn registrations_do_not_evict_operator_writes() {
         hub.publish(View::new(state.clone()), vec![batch]);
     };
     let key = || ResourceKey::new("Mesh", "", "default");
-    publish(change(1, key(), None));
+    publish(change(1, key(), Some(mesh("initial"))));
     publish(change(2, key(), Some(mesh("first"))));
     (3..50).for_each(|revision| publish(batch(revision)));
     publish(change(50, key(), Some(mesh("second"))));
@@ -216,4 +218,35 @@ fn registrations_do_not_evict_operator_writes() {
     assert!(hub.user_view_at(Revision(103)).is_ok());
     hub.compact(Revision(105));
     assert!(hub.user_view_at(Revision(104)).is_err());
+}
+
+#[test]
+fn busy_team_does_not_evict_revision_of_another() {
+    for (max_batches, max_bytes) in [(4, usize::MAX), (1_000, 8_000)] {
+        let running = hub(max_batches, max_bytes);
+        for revision in 1..=50 {
+            let key = ResourceKey::new("Mesh", "", if revision == 2 { "quiet" } else { "busy" });
+            let before = Arc::new(Resource {
+                key: key.clone(),
+                labels: [].into(),
+                spec: Bytes::new(),
+                created: torii_core::Stamp::default(),
+                modified: torii_core::Stamp::default(),
+            });
+            running.publish(view(revision), vec![change(revision, key, Some(before))]);
+        }
+        // An earlier version must not take the batches for complete.
+        assert_eq!(running.history().user_batches_since, None);
+        let restarted = hub(max_batches, max_bytes);
+        restarted.replace(running.view(), running.history());
+        assert_eq!(restarted.history(), running.history());
+        for node in [&running, &restarted] {
+            let changes = |after, to| node.changes(Revision(after), Revision(to));
+            assert_eq!(changes(1, 2).unwrap()[0].key.name, "quiet");
+            assert!(changes(2, 3).is_err() && changes(1, 50).is_err());
+            assert!(changes(44, 50).is_ok());
+            node.compact(Revision(2));
+            assert!(changes(1, 2).is_err());
+        }
+    }
 }

@@ -2,9 +2,10 @@
 //!
 //! Every proxy that connects or disconnects writes its Dataplane, which can mean thousands of
 //! revisions a day in a busy zone. These must not evict operator changes that may need to be
-//! inspected or undone later.
+//! inspected or undone later. Nor must one team's writes evict those of another, so each has a share.
 
-use std::collections::VecDeque;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -14,13 +15,29 @@ use crate::state::View;
 use crate::watch::Batch;
 use crate::watch::retention::{RetentionLimits, is_expired, undo};
 
-/// Complete but non-contiguous batches, oldest first.
+/// Whole but non-contiguous batches.
 #[derive(Debug, Default)]
 pub(super) struct UserHistory {
-    batches: VecDeque<(Arc<Batch>, usize)>,
+    batches: BTreeMap<Revision, Entry>,
+    /// None is empty.
+    shares: BTreeMap<String, Share>,
     bytes: usize,
-    /// All operator writes after this revision are retained.
+    /// All operator writes after this revision are retained. Earlier ones can be read only one by one.
     since: Revision,
+}
+
+#[derive(Debug)]
+struct Entry {
+    batch: Arc<Batch>,
+    size: usize,
+    share: String,
+}
+
+#[derive(Debug, Default)]
+struct Share {
+    /// Oldest first.
+    revisions: VecDeque<Revision>,
+    bytes: usize,
 }
 
 impl UserHistory {
@@ -42,11 +59,33 @@ impl UserHistory {
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
-        self.batches.iter().map(|(batch, _)| batch)
+        self.batches.values().map(|entry| &entry.batch)
     }
 
     pub(super) fn to_vec(&self) -> Vec<Arc<Batch>> {
         self.iter().cloned().collect()
+    }
+
+    /// Returns the batches and the revision after which they are complete, as a snapshot holds them.
+    ///
+    /// An earlier version assumes that no batch precedes that revision, and would serve ranges with gaps.
+    /// If one does, the revision is therefore `None`, which makes that version ignore all the batches. A
+    /// first batch without changes then has the revision.
+    pub(super) fn export(&self) -> (Vec<Arc<Batch>>, Option<Revision>) {
+        let mut batches = self.to_vec();
+        match self.iter().next() {
+            Some(oldest) if oldest.revision <= self.since => {
+                let marker = Batch {
+                    revision: self.since,
+                    changes: Vec::new(),
+                    metadata: BTreeMap::new(),
+                    ..Batch::clone(oldest)
+                };
+                batches.insert(0, Arc::new(marker));
+                (batches, None)
+            }
+            _ => (batches, Some(self.since)),
+        }
     }
 
     /// Accepts a batch of `size` bytes that was evicted from the window, and retains it if it
@@ -58,29 +97,33 @@ impl UserHistory {
         limits: RetentionLimits,
         now: Timestamp,
     ) {
-        let mut kinds = batch.changes.iter().map(|change| &change.key.kind);
-        if kinds.any(limits.is_user_kind) {
+        let written = batch
+            .changes
+            .iter()
+            .find(|change| (limits.is_user_kind)(&change.key.kind));
+        let is_newest = self.batches.range(batch.revision..).next().is_none();
+        if is_newest && let Some(change) = written {
+            let resource = change.after.as_deref().or(change.before.as_deref());
+            let share = resource.map(limits.history_share).unwrap_or_default();
+            let usage = self.shares.entry(share.clone()).or_default();
+            usage.revisions.push_back(batch.revision);
+            usage.bytes += size;
             self.bytes += size;
-            self.batches.push_back((batch, size));
+            self.batches
+                .insert(batch.revision, Entry { batch, size, share });
         }
-        while self.batches.front().is_some_and(|(oldest, _)| {
-            self.batches.len() > limits.max_batches
-                || self.bytes > limits.max_bytes / 2
-                || is_expired(oldest, now, limits.max_age)
-        }) {
-            self.pop();
+        self.evict_oldest_while(|oldest| is_expired(oldest, now, limits.max_age));
+        while self.bytes > limits.max_bytes / 2 {
+            self.evict_from_largest(|share| share.bytes);
+        }
+        while self.batches.len() > limits.max_batches {
+            self.evict_from_largest(|share| share.revisions.len());
         }
     }
 
     /// Discards all batches up to and including revision `to`.
     pub(super) fn compact(&mut self, to: Revision) {
-        while self
-            .batches
-            .front()
-            .is_some_and(|(batch, _)| batch.revision <= to)
-        {
-            self.pop();
-        }
+        self.evict_oldest_while(|oldest| oldest.revision <= to);
         self.since = self.since.max(to);
     }
 
@@ -91,10 +134,37 @@ impl UserHistory {
         (revision >= self.since).then(|| undo(view, revision, newer))
     }
 
-    fn pop(&mut self) {
-        if let Some((batch, size)) = self.batches.pop_front() {
-            self.bytes -= size;
-            self.since = batch.revision;
+    fn evict_oldest_while(&mut self, is_obsolete: impl Fn(&Batch) -> bool) {
+        while let Some((&revision, oldest)) = self.batches.first_key_value()
+            && is_obsolete(&oldest.batch)
+        {
+            self.evict(revision);
+        }
+    }
+
+    fn evict_from_largest(&mut self, usage: impl Fn(&Share) -> usize) {
+        let oldest = self
+            .shares
+            .values()
+            .filter_map(|share| Some((Reverse(usage(share)), *share.revisions.front()?)));
+        if let Some((_, revision)) = oldest.min() {
+            self.evict(revision);
+        }
+    }
+
+    /// Discards a batch, which must be the oldest of its share.
+    fn evict(&mut self, revision: Revision) {
+        let Some(entry) = self.batches.remove(&revision) else {
+            return;
+        };
+        self.bytes -= entry.size;
+        self.since = self.since.max(revision);
+        if let Some(share) = self.shares.get_mut(&entry.share) {
+            share.bytes -= entry.size;
+            share.revisions.pop_front();
+            if share.revisions.is_empty() {
+                self.shares.remove(&entry.share);
+            }
         }
     }
 }

@@ -63,6 +63,7 @@ async fn leader_detects_and_reports_inconsistent_replica() {
         max_bytes: 1,
         max_age: None,
         is_user_kind: |_| false,
+        history_share: |_| String::new(),
     });
     watch_hub.publish(view(0), Vec::new());
     let members = Membership {
