@@ -1,5 +1,7 @@
 //! The state machine of a rollout: the queue, the stages and the commands of operators.
 
+mod turns;
+
 use std::cell::LazyCell;
 
 use jiff::Timestamp;

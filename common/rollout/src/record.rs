@@ -100,7 +100,7 @@ pub trait Record: Serialize + DeserializeOwned {
 pub struct Rollout {
     /// What clients see. It has `zones` only once it is finished, so counts do not enter the log.
     pub status: RolloutStatus,
-    /// The strategy as it was when the attempt began.
+    /// The strategy as it was at the start or the last retry, less the bake time of earlier turns.
     pub strategy: RolloutStrategy,
     /// The rest of the request of `status.author`.
     pub author: Author,

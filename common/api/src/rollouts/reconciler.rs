@@ -77,9 +77,12 @@ impl Reconciler for RolloutReconciler {
             let zones = running.zone_statuses(&self.zones.0.zones(), now);
             if let Err(problem) = self.check_author(view, running, now) {
                 refuse(running, &problem, now);
-            } else if stored.contains(running) && running.advance(&zones, has_queue, now) {
-                plan.proposal = self.complete(view, running, now);
-                return plan;
+            } else if stored.contains(running) {
+                if running.advance(&zones, has_queue, now) {
+                    plan.proposal = self.complete(view, running, now);
+                    return plan;
+                }
+                running.end_turn_if_due(&zones, &stored, now);
             }
         } else {
             // Its view would keep old resources in memory.

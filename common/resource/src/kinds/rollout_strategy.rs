@@ -137,6 +137,14 @@ impl RolloutStage {
         seconds(self.bake, 5 * 60)
     }
 
+    /// Lowers `bake` to `max_seconds` if it is longer.
+    pub fn shorten_bake(&mut self, max_seconds: u64) {
+        if max_seconds < self.bake_seconds() {
+            let nanos = max_seconds as i64 * 1_000_000_000;
+            self.bake = Some(GoDuration { nanos });
+        }
+    }
+
     /// Returns how many of a gateway's `replicas` are canaries.
     pub fn canaries(&self, replicas: usize) -> usize {
         match self.replicas.unwrap_or(Replicas::Count(1)) {

@@ -230,3 +230,66 @@ fn zone_that_missed_rollback_is_named() {
         ["east"]
     );
 }
+
+fn queued_by(author: &str) -> Rollout {
+    let mut rollout = queued(json!({"stages": [{}]}), 1);
+    author.clone_into(&mut rollout.status.author);
+    rollout
+}
+
+#[test]
+fn long_stage_gives_turn_to_other_author_and_keeps_its_bake_time() {
+    for (author, state, baked_seconds, second, expected) in [
+        ("bob", State::Baking, 299, 359, (Phase::Progressing, 3_600)),
+        ("bob", State::Baking, 300, 360, (Phase::Queued, 3_300)),
+        ("", State::Baking, 300, 360, (Phase::Progressing, 3_600)),
+        (
+            "bob",
+            State::RolledBack,
+            300,
+            360,
+            (Phase::Progressing, 3_600),
+        ),
+        ("bob", State::Baking, 0, 1_260, (Phase::Queued, 3_600)),
+        ("bob", State::Baking, 3_599, 3_659, (Phase::Queued, 300)),
+    ] {
+        let mut rollout = started(json!({"stages": [{"bake": "1h"}]}));
+        let zone = RolloutZoneStatus {
+            baked_seconds,
+            ..RolloutZoneStatus::new("east", &rollout.status, state, "")
+        };
+        rollout.end_turn_if_due(&[zone], &[queued_by(author)], at(second));
+        let bake = rollout.strategy.stages[0].bake_seconds();
+        assert_eq!(
+            (rollout.status.phase, bake),
+            expected,
+            "{state} at {second}"
+        );
+    }
+}
+
+#[test]
+fn rollout_of_short_stages_gives_turn_and_continues_at_its_stage() {
+    let mut rollout = started(json!({"stages": [{}, {}, {}]}));
+    for (second, phase) in [(200, Phase::Progressing), (400, Phase::Queued)] {
+        let zones = [RolloutZoneStatus::new(
+            "east",
+            &rollout.status,
+            State::Passed,
+            "",
+        )];
+        assert!(!rollout.advance(&zones, true, at(second)));
+        rollout.end_turn_if_due(&zones, &[queued_by("bob")], at(second));
+        assert_eq!(rollout.status.phase, phase);
+    }
+    let mut all = [rollout, queued_by("bob")];
+    for (name, stage) in [("r-1", 0), ("r-0", 2)] {
+        let stored = all.clone();
+        let next = Rollout::start_next(&mut all, stored, at(401)).unwrap();
+        assert_eq!(
+            (next.status.name.as_str(), next.status.stage),
+            (name, stage)
+        );
+        next.complete(at(401));
+    }
+}
