@@ -1,11 +1,14 @@
 //! The two ways to change a message: merging another message into it, and JSON Patch (RFC 6902).
 
+mod secrets;
+
 use json_patch::PatchOperation;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use serde_json::{Map, Value};
 
 use torii_proto::descriptor;
 use torii_resource::format::envoy;
+use torii_resource::redact::mask_envoy_message;
 
 /// Maximum nesting of what a JSON Patch writes, because messages are converted recursively.
 const MAX_DEPTH: usize = 64;
@@ -50,29 +53,45 @@ impl MessageChange {
             Self::Json(operations) => operations,
         };
         let before = descriptor::to_json(message, body).map_err(|error| error.to_string())?;
-        let (mut json, mut size) = (before.clone(), body.len());
-        for (index, operation) in operations.iter().enumerate() {
-            apply_operation(&mut json, operation.clone(), &mut size)
-                .map_err(|reason| format!("operation {index} failed: {reason}"))?;
+        let patched = |mut json: Value| {
+            let mut size = body.len();
+            for (index, operation) in operations.iter().enumerate() {
+                if let Err(reason) = apply_operation(&mut json, operation.clone(), &mut size) {
+                    return Err(format!("operation {index} failed: {reason}"));
+                }
+            }
+            Ok(json)
+        };
+        let masked = || {
+            let mut json = before.clone();
+            mask_envoy_message(message, &mut json);
+            json
+        };
+        if operations.iter().any(secrets::can_relocate) {
+            let original = masked();
+            let allowed = secrets::masked_fields(&original);
+            if !secrets::masked_fields(&patched(original)?).is_subset(&allowed) {
+                return Err("must not put a secret into another field: copy or move only values that `torii inspect proxy` does not mask".to_owned());
+            }
         }
+        let json = patched(before.clone())?;
         if json == before {
             return Ok(None);
         }
         // The slower parser also accepts durations such as `5m`.
-        let body = descriptor::from_json(message, &json);
-        match body.or_else(|_| envoy::parse_message(message, &json.to_string())) {
-            Ok(body) => Ok(Some(body)),
-            // The parser quotes values, and viewers can read the problems of a patch.
-            Err(_) if operations.iter().any(takes_existing_value) => Err(format!(
-                "the result is not a valid {message}. The cause is hidden because a copied or moved value can be a secret: to see it, use add with a value"
-            )),
-            Err(error) => Err(without_values(&error)),
+        let parse = |json: &Value| {
+            descriptor::from_json(message, json)
+                .or_else(|_| envoy::parse_message(message, &json.to_string()))
+        };
+        if let Ok(encoded) = parse(&json) {
+            return Ok(Some(encoded));
         }
+        // The parser quotes values, and viewers can read the problems of a patch.
+        Err(match parse(&patched(masked())?) {
+            Err(error) => without_values(&error),
+            Ok(_) => format!("the result is not a valid {message}"),
+        })
     }
-}
-
-fn takes_existing_value(operation: &PatchOperation) -> bool {
-    matches!(operation, PatchOperation::Copy(_) | PatchOperation::Move(_))
 }
 
 /// Removes the long quoted texts from a parser's error, because a patch may contain a private key.
@@ -274,15 +293,32 @@ mod tests {
     }
 
     #[test]
-    fn error_omits_values_of_the_configuration() {
-        const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
-        let body = descriptor::from_json(CLUSTER, &json!({ "name": "marker" })).unwrap();
-        for op in ["copy", "move"] {
-            let operation = json!({ "op": op, "from": "/name", "path": "/lbPolicy" });
-            let change = MessageChange::Json(vec![serde_json::from_value(operation).unwrap()]);
-            let error = change.apply(CLUSTER, &body).unwrap_err();
-            assert!(!error.contains("marker"), "{error}");
+    fn secret_cannot_leave_its_field() {
+        const HOST: &str = "envoy.config.route.v3.VirtualHost";
+        const FILTER: &str = "/routes/0/typedPerFilterConfig/keys";
+        let keys = json!({
+            "@type": "type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth",
+            "credentials": [{ "key": "marker" }],
+        });
+        let host = json!({ "routes": [{ "typedPerFilterConfig": { "keys": keys } }] });
+        let body = descriptor::from_json(HOST, &host).unwrap();
+        let apply = |operation: Value| {
+            MessageChange::Json(vec![serde_json::from_value(operation).unwrap()]).apply(HOST, &body)
+        };
+        let key = format!("{FILTER}/credentials/0/key");
+        for operation in [
+            json!({ "op": "copy", "from": key, "path": "/requireTls" }),
+            json!({ "op": "copy", "from": key, "path": "/name" }),
+            json!({ "op": "move", "from": key, "path": "/name" }),
+            json!({ "op": "copy", "from": FILTER, "path": "/metadata" }),
+            json!({ "op": "replace", "path": format!("{FILTER}/@type"), "value": "other" }),
+        ] {
+            let error = apply(operation).unwrap_err();
+            assert!(error.starts_with("must not put a secret"), "{error}");
         }
+        let duplicate = json!({ "op": "copy", "from": "/routes/0", "path": "/routes/1" });
+        let json = descriptor::to_json(HOST, &apply(duplicate).unwrap().unwrap()).unwrap();
+        assert_eq!(json.to_string().matches("marker").count(), 2);
     }
 
     #[test]

@@ -148,3 +148,50 @@ fn routes_answer_500_if_patch_removes_their_policies() {
         []
     );
 }
+
+/// Returns the JSON pointer of the first string that contains `text`.
+fn pointer_to(json: &Value, text: &str) -> Option<String> {
+    match json {
+        Value::String(value) => value.contains(text).then(String::new),
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .find_map(|(index, item)| Some(format!("/{index}{}", pointer_to(item, text)?))),
+        Value::Object(fields) => fields
+            .iter()
+            .find_map(|(name, field)| Some(format!("/{name}{}", pointer_to(field, text)?))),
+        _ => None,
+    }
+}
+
+#[test]
+fn stored_patch_shows_no_credential_in_problems_or_configuration() {
+    let unchanged =
+        patched("{virtualHost: {operation: Patch, jsonPatches: [{op: remove, path: /absent}]}}");
+    let tables = resources_as_json(&unchanged.resources, TypeUrl::Route);
+    // The client secret is delivered over SDS, which no patch can read.
+    for &credential in &CREDENTIALS[1..] {
+        let (table, host, from) = tables
+            .values()
+            .find_map(|table| {
+                let mut hosts = table["virtualHosts"].as_array()?.iter();
+                hosts.find_map(|host| {
+                    Some((&table["name"], &host["name"], pointer_to(host, credential)?))
+                })
+            })
+            .unwrap();
+        for path in ["/requireTls", "/name", "/domains/0"] {
+            let modification = json!({"virtualHost": {
+                "operation": "Patch",
+                "match": {"name": host, "routeConfigurationName": table},
+                "jsonPatches": [{"op": "copy", "from": from, "path": path}],
+            }});
+            let rendered = patched(&modification.to_string());
+            let problems = problem_lines(&rendered.errors).join("\n");
+            assert!(problems.contains("must not put a secret"), "{problems}");
+            let masked = ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked);
+            let shown = json!([problems, masked.unwrap()]).to_string();
+            assert!(!shown.contains(credential), "{path} has {credential}");
+        }
+    }
+}
