@@ -86,6 +86,7 @@ impl ZoneQueryRouter {
             return Err("it runs Kuma, which cannot evaluate a plan".to_owned());
         }
         let (name, can_write) = (zone.name.clone(), change.can_write);
+        let can_read_secrets = change.can_read_secrets;
         let filter = move || match &change.after {
             Some((after, batch)) => preview(&name, &change.before, after, batch),
             None => ZonePreview::default(),
@@ -100,6 +101,7 @@ impl ZoneQueryRouter {
             replay: parameters.replay,
             tests: parameters.tests,
             xds: parameters.xds,
+            can_read_secrets,
         };
         if query.encoded_len() > MAX_QUERY_BYTES {
             return Err("it would receive more than 4 MiB; plan the change in parts".to_owned());

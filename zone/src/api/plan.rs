@@ -4,6 +4,7 @@
 //! Nothing is stored, and no proxy gets anything.
 
 mod effects;
+mod placeholders;
 mod problems;
 mod rollout;
 
@@ -89,16 +90,22 @@ impl ZonePlanner {
             &self.protection,
             changes.map_err(Problem::bad_request)?,
         )?;
-        self.evaluate(&view, batch, parameters).await
+        self.evaluate(&view, batch, parameters, query.can_read_secrets)
+            .await
     }
 
     async fn evaluate(
         &self,
         view: &View,
-        batch: Option<Batch>,
+        mut batch: Option<Batch>,
         parameters: PlanParameters,
+        can_read_secrets: bool,
     ) -> Result<PlanEffects, Problem> {
         let plan = move |planner: &Self, candidate: &mut Candidate| {
+            if !can_read_secrets {
+                // The candidate can have Secrets that are newer than `view`.
+                placeholders::substitute(candidate, &planner.store.view(), batch.as_mut());
+            }
             let comparison = planner.compare(candidate, batch.as_ref(), parameters.tests);
             planner.plan_effects(comparison, parameters)
         };
@@ -168,7 +175,8 @@ impl PlanSource for ZonePlanner {
                 batch.metadata.extend(kept);
                 batch
             });
-            self.evaluate(&change.before, batch, parameters).await
+            self.evaluate(&change.before, batch, parameters, change.can_read_secrets)
+                .await
         })
     }
 }

@@ -1,9 +1,12 @@
 //! A second version of the zone's configuration, which has changes that are not stored
 //! (decision 048).
 
+use std::sync::Arc;
+
 use torii_index::{AffectedProxies, GatewayView, Index};
 use torii_pipeline::{PerProxyInput, PerProxyRenderer};
 use torii_render::Rendered;
+use torii_resource::Resource;
 use torii_store::Batch;
 
 use super::containment::records::GatewayRecords;
@@ -29,6 +32,12 @@ impl Candidate {
     /// Applies a batch of the store, or one from [`View::preview`](torii_store::View::preview).
     pub(crate) fn apply(&mut self, batch: &Batch) -> AffectedProxies {
         apply_to_index(&mut self.index, batch)
+    }
+
+    /// Replaces the resources that have the same keys.
+    pub(crate) fn replace(&mut self, resources: impl Iterator<Item = Arc<Resource>>) {
+        let changes = resources.map(|resource| (resource.key.clone(), Some(resource)));
+        self.index.apply_with([], changes);
     }
 
     /// Returns the IR and the configuration of a gateway proxy whose `view` is from this index.

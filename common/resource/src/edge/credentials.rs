@@ -27,6 +27,21 @@ pub(crate) fn contains_secret(text: &str) -> bool {
     text.contains(r#""kty":"oct""#) || text.contains("$2") && BCRYPT.is_match(text)
 }
 
+/// Returns a stand-in for an entry of a Secret. It depends only on `seed`, and on whether the entry is a
+/// password file, a key set, other text or empty, so that the policies that use the entry stay valid.
+pub fn placeholder(entry: &str, seed: &str) -> String {
+    let digits = blake3::hash(seed.as_bytes()).to_string();
+    if password_file(entry).is_ok() {
+        format!("user:$2y$05${}", &digits[..53])
+    } else if key_set(entry, true).is_ok() {
+        json!({"keys": [{"kty": "oct", "k": digits}]}).to_string()
+    } else if single_value(entry).is_ok() {
+        digits
+    } else {
+        String::new()
+    }
+}
+
 /// Returns a client secret or account key without the line break that editors add.
 ///
 /// # Errors

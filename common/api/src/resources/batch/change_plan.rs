@@ -10,6 +10,7 @@ use http::StatusCode;
 use torii_api_types::parameters::OwnerParameters;
 use torii_api_types::plan::{Plan, PlanEffects, PlanParameters};
 use torii_auth::{AccessVerb, Action, Target};
+use torii_resource::gateway_api::OpaqueSecret;
 use torii_resource::kinds::{MeshProxyPatch, ProxyTemplate};
 use torii_resource::{JsonKind as _, Kind as _};
 use torii_runtime::clock;
@@ -41,6 +42,8 @@ pub struct ProposedChange {
     /// Whether the caller may write the change. If not, it must not send a zone any resource that
     /// the caller has not supplied.
     pub can_write: bool,
+    /// Whether the caller may read every OpaqueSecret. If not, the effects must not depend on their values.
+    pub can_read_secrets: bool,
 }
 
 /// Finds the effects of a change in the zones that this control plane reaches.
@@ -179,11 +182,16 @@ async fn effects(
     let after = before.preview(admitted.proposal, clock::now());
     let after = after.map_err(|error| Problem::bad_request(error.to_string()))?;
     let latest = after.as_ref().map_or(&before, |(view, _)| view);
+    let can_read_secrets = permissions.allows(
+        AccessVerb::Read,
+        &Target::all(OpaqueSecret::DESCRIPTOR.name),
+    );
     let filter = ReportFilter::new(permissions, latest.clone());
     let change = ProposedChange {
         before,
         after,
         can_write: admitted.can_write,
+        can_read_secrets,
     };
     let mut effects = planner.source.effects(change, parameters).await?;
     if let Some(filter) = filter {
