@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use prost::Message as _;
 
 mod envoy;
+mod layouts;
+
+const CODEC: &str = "crate::codec::LimitedCodec";
 
 /// Directories that contain the `.proto` files.
 const PROTO_DIRS: [&str; 2] = ["kuma", "torii"];
@@ -31,10 +34,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     std::fs::write(out.join("torii.descriptors.bin"), stripped.encode_to_vec())?;
 
+    std::fs::write(out.join("layouts.rs"), layouts::generate(&descriptors)?)?;
     let mut config = prost_build::Config::new();
     // Use ordered maps so that encoding is deterministic (kds §1.5).
     config.btree_map(["."]);
     tonic_prost_build::configure()
+        .codec_path(CODEC)
         .out_dir(&out)
         .compile_fds_with_config(descriptors, config)?;
     generate_kds_service(&out);
@@ -52,6 +57,7 @@ fn generate_envoy_messages(out: &Path) -> Result<(), Box<dyn std::error::Error>>
         &std::fs::read(DESCRIPTORS_FILE)?,
         &std::fs::read_to_string(MESSAGE_LIST_FILE)?,
     )?;
+    std::fs::write(out.join("layouts.rs"), layouts::generate(&descriptors)?)?;
     let mut config = prost_build::Config::new();
     config
         .btree_map(["."])
@@ -59,6 +65,7 @@ fn generate_envoy_messages(out: &Path) -> Result<(), Box<dyn std::error::Error>>
         .type_name_domain(["."], "type.googleapis.com")
         .include_file("mod.rs");
     tonic_prost_build::configure()
+        .codec_path(CODEC)
         .out_dir(out)
         .compile_well_known_types(true)
         .compile_fds_with_config(descriptors, config)?;
@@ -92,7 +99,7 @@ fn generate_kds_service(out: &Path) {
             .route_name(route)
             .input_type(input)
             .output_type(output)
-            .codec_path("tonic_prost::ProstCodec")
+            .codec_path(CODEC)
             .client_streaming()
             .server_streaming()
             .build()

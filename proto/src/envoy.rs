@@ -19,6 +19,14 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/envoy/mod.rs"));
 }
 
+#[allow(deprecated)]
+mod layouts {
+    use super::generated::*;
+    use crate::codec;
+
+    include!(concat!(env!("OUT_DIR"), "/envoy/layouts.rs"));
+}
+
 pub use generated::cel;
 pub use generated::envoy::*;
 pub use generated::google;

@@ -1,9 +1,10 @@
 //! Protobuf definitions: Kuma's resources and KDS, Torii's peer services, and Envoy's API. The
 //! status and traffic messages are in `torii-status-proto`.
 //!
-//! This crate contains only generated code and descriptors. It has no business logic and no
-//! handwritten message types.
+//! This crate contains only generated code, descriptors and the gRPC codec. It has no business
+//! logic and no handwritten message types.
 
+pub mod codec;
 pub mod descriptor;
 pub mod envoy;
 pub mod kuma;

@@ -4,6 +4,7 @@
 use prost::Message;
 use prost_types::Timestamp;
 
+use torii_proto::codec::{Field, Layout, Limit, Storage, Value};
 use torii_proto::envoy::service::discovery::v3::Resource as WireResource;
 use torii_proto::kuma::mesh::v1alpha1::KumaResource;
 use torii_resource::Kind as _;
@@ -58,7 +59,9 @@ impl InsightKind {
     pub fn decode(self, resource: &WireResource) -> Option<(WireKey, ProxyReport)> {
         let body = KumaResource::decode(resource.resource.as_ref()?.value.as_slice()).ok()?;
         let meta = body.meta?;
-        let insight = Insight::decode(body.spec?.value.as_slice()).ok()?;
+        let spec = body.spec?.value;
+        INSIGHT_LAYOUT.check(&spec).ok()?;
+        let insight = Insight::decode(spec.as_slice()).ok()?;
         let certificate = insight.certificate.filter(|_| self.has_certificate());
         let certificate = Certificate::decode(certificate.unwrap_or_default().as_slice()).ok()?;
         let totals = insight
@@ -176,6 +179,17 @@ struct Insight {
     #[prost(bytes = "vec", optional, tag = "2")]
     certificate: Option<Vec<u8>>,
 }
+
+/// The list of an [`Insight`], which has no descriptor. A subscription contains no further list.
+static INSIGHT_LAYOUT: Layout = Layout {
+    name: "insight",
+    limit: Limit::Standard,
+    fields: &[Field {
+        number: 1,
+        value: Value::Bytes,
+        storage: Storage::List(size_of::<Subscription>()),
+    }],
+};
 
 #[derive(Clone, PartialEq, Message)]
 struct Certificate {

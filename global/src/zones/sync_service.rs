@@ -14,16 +14,15 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::{BufferSettings, CompressionEncoding};
 use tonic::{Status, Streaming};
-use tonic_prost::ProstDecoder;
 
 use torii_kds::digest::DigestSeed;
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_kds::{driver, frames};
+use torii_proto::codec::{HasLayout, LimitedDecoder};
 
 use super::authn::AuthenticatedZone;
 use super::registry::{Direction, StreamRegistration};
@@ -86,7 +85,7 @@ async fn zone_to_global_sync(State(zones): State<KdsServerState>, request: Reque
 }
 
 /// Authorizes and registers a stream, and returns the zone's messages.
-fn accept<T: Message + Default + 'static>(
+fn accept<T: HasLayout + 'static>(
     zones: &KdsServerState,
     request: Request,
     direction: Direction,
@@ -104,7 +103,7 @@ fn accept<T: Message + Default + 'static>(
         }
     };
     let registration = zones.register_stream(&client, direction)?;
-    let decoder = ProstDecoder::new(BufferSettings::default());
+    let decoder = LimitedDecoder::new(BufferSettings::default());
     let body = request.into_inner();
     let messages = Streaming::new_request(decoder, body, encoding, Some(MAX_MESSAGE_BYTES));
     Ok((client, registration, messages))

@@ -32,3 +32,11 @@ pub mod traffic {
         include!(concat!(env!("OUT_DIR"), "/torii.traffic.v1.rs"));
     }
 }
+
+mod layouts {
+    use torii_proto::codec;
+
+    use crate as torii;
+
+    include!(concat!(env!("OUT_DIR"), "/layouts.rs"));
+}

@@ -13,7 +13,8 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderValue, Request, Response, header};
 use tonic::server::NamedService;
 use tonic::{Status, Streaming};
-use tonic_prost::ProstDecoder;
+
+use torii_proto::codec::LimitedDecoder;
 
 use crate::delta::Delta;
 use crate::frames::ResponseBody;
@@ -38,7 +39,7 @@ impl<A: Admission> AdsService<A> {
     fn open_stream<W: XdsProtocol>(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let settings = BufferSettings::new(REQUEST_BUFFER_BYTES, YIELD_THRESHOLD_BYTES);
-        let decoder = ProstDecoder::<W::Request>::new(settings);
+        let decoder = LimitedDecoder::<W::Request>::new(settings);
         let inbound = Streaming::new_request(decoder, body, None, None);
         let messages = self.0.open::<W>(&parts, inbound);
         let mut response = Response::new(Body::new(ResponseBody::new(messages)));

@@ -15,6 +15,7 @@ use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, Streaming};
 
+use torii_proto::codec::HasLayout;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_render::TypeUrl;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
@@ -31,7 +32,7 @@ use crate::status::{AccessRevoked, DisconnectReason, ProxyReporter};
 /// Wire format of one xDS variant.
 pub(crate) trait XdsProtocol: Default + Send + 'static {
     /// Request message type.
-    type Request: prost::Message + Default + 'static;
+    type Request: HasLayout + 'static;
     /// The variant that this format implements.
     const VARIANT: XdsVariant;
 

@@ -176,7 +176,7 @@ async fn unacknowledged_response_times_out() {
         reason.status().message(),
         "timed out after 60s waiting for the peer to acknowledge Secret response 1"
     );
-    assert_eq!(reason.status().code(), tonic::Code::Unavailable);
+    assert_eq!(reason.status().code(), Code::Unavailable);
     assert!(start.elapsed() >= ACK_TIMEOUT);
 }
 
@@ -234,7 +234,7 @@ async fn server_stream_never_ends_with_ok() {
         assert_eq!(items.next().await.unwrap().unwrap(), 1);
         assert_eq!(
             items.next().await.unwrap().unwrap_err().code(),
-            tonic::Code::Unavailable
+            Code::Unavailable
         );
         assert!(items.next().await.is_none());
     }

@@ -8,6 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use torii_proto::codec::kuma_layout;
 use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 
 use super::proto_json::{self, Strictness};
@@ -112,7 +113,7 @@ pub fn set_created(body: &mut KumaResource, created: &Stamp) {
 /// fields.
 ///
 /// # Errors
-/// Fails if the kind is unknown or the spec does not match it.
+/// Fails if the kind is unknown, or the spec does not match it or would take too much memory.
 pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<ReceivedResource, AnyError> {
     let kind = lookup_kind(kind)?;
     let meta = body.meta.unwrap_or_default();
@@ -146,6 +147,11 @@ pub fn from_kuma_resource(kind: &str, body: KumaResource) -> Result<ReceivedReso
             expected,
         });
     };
+    if let Some(layout) = kuma_layout(kind.descriptor.message) {
+        layout
+            .check(&bytes)
+            .map_err(|error| malformed(error.to_string()))?;
+    }
     let spec = kind
         .normalize(&bytes)
         .map_err(|error| malformed(error.to_string()))?;

@@ -5,6 +5,7 @@ mod backups;
 mod fixture;
 mod fleet;
 mod hold;
+mod message_limits;
 mod queries;
 mod reports;
 mod resume;

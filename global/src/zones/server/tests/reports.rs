@@ -57,6 +57,10 @@ async fn bad_report_or_ended_stream_makes_state_unknown_until_valid_report() {
             [Unknown, Acknowledged],
         ),
         (
+            edited(|report| report.proxies = vec![ProxyReport::default(); 250_000]),
+            [Unknown; 2],
+        ),
+        (
             edited(|report| report.version = "x".repeat(MAX_MESSAGE_BYTES)),
             [Unknown; 2],
         ),
