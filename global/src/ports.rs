@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use torii_auth::tls::{CertificateFiles, ReloadableCert, ReloadableTrustStore, TlsError};
+use torii_runtime::grpc_limits::limit_streams;
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
@@ -67,7 +68,8 @@ pub(crate) fn peer_router(store: &Store, members: &Members, queries: &ZoneQueryR
         .add_service(queries.service())
         .prepare()
         .into_axum_router();
-    services.layer(from_fn_with_state(
+    // A member forwards the requests of all its clients, so it has no quota.
+    limit_streams(services, "peers", |_| None).layer(from_fn_with_state(
         members.authorizer().clone(),
         peer_authz::authorize,
     ))

@@ -13,6 +13,7 @@ pub(crate) mod inventory;
 pub(crate) mod registration;
 pub(crate) mod rejections;
 pub(crate) mod report;
+pub(crate) mod stream_quota;
 pub(crate) mod token_exchange;
 pub(crate) mod token_renewal;
 pub(crate) mod unready;

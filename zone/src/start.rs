@@ -34,6 +34,7 @@ use torii_proto::envoy::service::health::v3::health_discovery_service_server::He
 use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingServiceServer;
 use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
+use torii_runtime::grpc_limits::limit_streams;
 use torii_runtime::{
     BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock, core_dumps,
     fd_limit,
@@ -72,6 +73,7 @@ use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::rejections::RejectedProxies;
+use crate::proxies::stream_quota::stream_quota;
 use crate::proxies::token_exchange::TokenExchange;
 use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
@@ -628,6 +630,7 @@ impl Components {
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();
+        let streams = limit_streams(streams, "dataplane", stream_quota);
         let mut streams = require_authentication(streams, admission, rejections.clone());
         if let Some(exchange) = token_exchange {
             streams = exchange.layer(streams, rejections.clone());

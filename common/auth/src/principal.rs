@@ -508,6 +508,14 @@ pub enum ProxyToken {
 }
 
 impl ProxyToken {
+    /// Returns the token's ID, which a renewal keeps.
+    pub fn id(&self) -> &str {
+        match self {
+            Self::Dataplane(token) => &token.credential.id,
+            Self::Zone(token) => &token.credential.id,
+        }
+    }
+
     /// Verifies a token presented to the control plane of `zone`. The token's claims determine its
     /// kind.
     ///

@@ -15,7 +15,7 @@ use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_resource::KindName;
@@ -70,6 +70,12 @@ pub enum CloseReason {
 impl CloseReason {
     /// Returns the gRPC status to close a server stream with.
     pub fn status(&self) -> Status {
+        // The server counts oversized messages by these codes.
+        if let Self::Failed(status) = self
+            && matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted)
+        {
+            return status.clone();
+        }
         Status::unavailable(self.to_string())
     }
 }

@@ -10,6 +10,7 @@ pub mod clock;
 mod connection;
 pub mod core_dumps;
 pub mod fd_limit;
+pub mod grpc_limits;
 pub mod memory;
 mod plaintext;
 mod preauth_body;

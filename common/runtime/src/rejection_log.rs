@@ -54,6 +54,7 @@ impl fmt::Display for Untrusted<'_> {
 #[derive(Clone, Debug)]
 pub struct RejectionLog {
     server: &'static str,
+    counter: fn(&'static str, &'static str) -> metrics::Counter,
     /// Number of suppressed rejections since the last log line, by reason.
     suppressed: Arc<Mutex<BTreeMap<&'static str, u64>>>,
 }
@@ -61,8 +62,20 @@ pub struct RejectionLog {
 impl RejectionLog {
     /// Creates a log for the server with this name in logs and metrics.
     pub fn new(server: &'static str) -> Self {
+        Self::with_counter(
+            server,
+            |server, reason| metrics::counter!("torii_server_authn_failures_total", "server" => server, "reason" => reason),
+        )
+    }
+
+    /// Creates a log of rejections other than failed authentication. `counter` gets the server and the reason.
+    pub(crate) fn with_counter(
+        server: &'static str,
+        counter: fn(&'static str, &'static str) -> metrics::Counter,
+    ) -> Self {
         Self {
             server,
+            counter,
             suppressed: Arc::default(),
         }
     }
@@ -71,8 +84,7 @@ impl RejectionLog {
     /// limiting. `reason` is the detail for the log.
     pub fn record(&self, label: &'static str, remote: Option<SocketAddr>, reason: &str) {
         let server = self.server;
-        metrics::counter!("torii_server_authn_failures_total", "server" => server, "reason" => label)
-            .increment(1);
+        (self.counter)(server, label).increment(1);
         if let Some(count) = self.lock().get_mut(label) {
             *count += 1;
             return;

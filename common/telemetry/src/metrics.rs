@@ -35,6 +35,11 @@ pub const SERVER_METRICS: &[Description] = &[
         "Requests that failed authentication, by server and reason.",
     ),
     Description::new(
+        "torii_server_limited_streams_total",
+        Type::Counter,
+        "gRPC streams that ended because a message was too large or the client had too many, by server and reason.",
+    ),
+    Description::new(
         "torii_server_preauth_rejected_connections_total",
         Type::Counter,
         "Connections closed immediately because their source IP has too many unauthenticated connections, by server.",

@@ -24,6 +24,7 @@ use torii_proto::kuma::mesh::v1alpha1::{
     ClustersRequest, ClustersResponse, StatsRequest, StatsResponse, XdsConfigRequest,
     XdsConfigResponse, ZoneHealthCheckRequest, ZoneHealthCheckResponse,
 };
+use torii_runtime::grpc_limits::{StreamQuota, limit_streams};
 use torii_runtime::{RejectionLog, clock};
 use torii_status_proto::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
 use torii_status_proto::status::v1::{
@@ -40,6 +41,11 @@ use super::state::KdsServerState;
 use super::{attestation, query_stream, status_stream, sync_service};
 use crate::status::aggregate::describe_instance;
 use crate::status::traffic::MAX_TRAFFIC_BYTES;
+
+/// Maximum number of concurrent calls of a zone to one method. It is more than a connection carries,
+/// because a zone forwards the renewals of all proxies that share a token at the same moment. Of the
+/// long-lived streams, the registry keeps only the newest.
+const MAX_ZONE_CALLS: usize = 128;
 
 impl KdsServerState {
     /// Returns the zone that the authentication middleware attached to the request, after checking
@@ -94,6 +100,13 @@ pub(crate) fn router(zones: &KdsServerState) -> Router {
         .prepare()
         .into_axum_router()
         .merge(sync_service::router(zones));
+    let services = limit_streams(services, "kds", |extensions| {
+        let client = extensions.get::<AuthenticatedZone>()?;
+        Some(StreamQuota {
+            client: format!("zone {}", client.zone),
+            max_streams: MAX_ZONE_CALLS,
+        })
+    });
     require_authentication(services, zones.clone(), RejectionLog::new("kds"))
 }
 

@@ -20,6 +20,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::config::core::v3::node::UserAgentVersionType;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_render::DataplaneFeatures;
+use torii_runtime::grpc_limits::StreamPermit;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::dp_features;
@@ -232,9 +233,10 @@ impl<A: Admission> AdsServer<A> {
                 return receiver;
             }
         };
+        let permit = head.extensions.get::<StreamPermit>().cloned();
         let shared = Arc::clone(&self.shared);
         self.shared.streams.spawn(async move {
-            if let Err(status) = shared.serve::<W>(principal, inbound, outbound.clone()).await {
+            if let Err(status) = shared.serve::<W>(principal, permit.as_ref(), inbound, outbound.clone()).await {
                 tracing::info!(code = ?status.code(), reason = %untrusted_message(status.message()), "xDS stream closed");
                 // Do not wait, because the client may be gone or not reading.
                 let _ = outbound.try_send(Err(status));
@@ -256,11 +258,13 @@ impl<A: Admission> Shared<A> {
     async fn serve<W: XdsProtocol>(
         self: &Arc<Self>,
         principal: A::Principal,
+        permit: Option<&StreamPermit>,
         inbound: Streaming<W::Request>,
         outbound: ResponseSender,
     ) -> Result<(), Status> {
         // Boxed so that a long-lived stream does not keep this future's memory.
-        let Some(stream) = Box::pin(self.admit_stream::<W>(principal, inbound, outbound)).await?
+        let Some(stream) =
+            Box::pin(self.admit_stream::<W>(principal, permit, inbound, outbound)).await?
         else {
             return Ok(());
         };
@@ -275,6 +279,7 @@ impl<A: Admission> Shared<A> {
     async fn admit_stream<W: XdsProtocol>(
         self: &Arc<Self>,
         principal: A::Principal,
+        permit: Option<&StreamPermit>,
         mut inbound: Streaming<W::Request>,
         outbound: ResponseSender,
     ) -> Result<Option<AdmittedStream<W>>, Status> {
@@ -304,6 +309,9 @@ impl<A: Admission> Shared<A> {
             client_closed,
             guard,
         } = admitted;
+        if let Some(permit) = permit {
+            permit.assign(&key.to_string())?;
+        }
         tracing::info!(proxy = %key, envoy = %untrusted(&first.envoy_version), protocol = ?W::VARIANT, "xDS stream opened");
         let reporter = self.status_table.open(key, first.envoy_version);
         reporter.set_agent_version(dp_features::agent_version(first.metadata.as_ref()));

@@ -15,6 +15,7 @@ use torii_auth::ProxyToken;
 use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_resource::{ParsedResource, Resource};
+use torii_runtime::grpc_limits::StreamPermit;
 use torii_runtime::rejection_log::untrusted_message;
 
 use crate::proxies::admission::{ProxyAdmission, parse_node_id, verified_token};
@@ -108,6 +109,7 @@ impl ProxyAdmission {
         Fut: Future<Output = Result<(), Status>> + Send,
     {
         let token = verified_token(request.extensions())?;
+        let permit = request.extensions().get::<StreamPermit>().cloned();
         let (sender, receiver) = mpsc::channel(RESPONSE_QUEUE_SIZE);
         let admission = self.clone();
         tokio::spawn(async move {
@@ -120,6 +122,9 @@ impl ProxyAdmission {
                     .clone()
                     .open_aux_stream(token, &extract_node(first)?, inbound)
                     .await?;
+                if let Some(permit) = &permit {
+                    permit.assign(&stream.id.to_string())?;
+                }
                 tokio::select! {
                     biased;
                     _ = admission.shutdown.stopping() => Err(shutdown_status()),

@@ -101,5 +101,7 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
         "{served}"
     );
     assert!(!metrics.contains("forged"));
+    let limited = r#"torii_server_limited_streams_total{role="zone",zone="east",server="dataplane",reason="message too large"} 1"#;
+    assert!(metrics.contains(limited), "{metrics}");
     deployment.stop().await;
 }
