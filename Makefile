@@ -51,7 +51,7 @@ make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary nam
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
-  access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
+  access         roles, pruning, rejected routes and the memory of a message (BIN_DIR=directory; TORII_BENCH_ONLY=part)
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
   edge           a request with no policy, an address rule and a token, and a route change under a policy
                  (needs OLD; BIN_DIR=directory)

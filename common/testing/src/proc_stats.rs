@@ -34,6 +34,23 @@ pub fn resident_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
     Ok(f64::from(status_field(pid, "VmRSS")?) / 1024.0)
 }
 
+/// Returns the peak resident memory of a process, in MiB.
+///
+/// # Errors
+/// Fails if `/proc/PID/status` cannot be read or has no `VmHWM` line.
+pub fn peak_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
+    Ok(f64::from(status_field(pid, "VmHWM")?) / 1024.0)
+}
+
+/// Resets the peak of a process to its current resident memory, and returns that in MiB.
+///
+/// # Errors
+/// Fails if `/proc/PID` cannot be written or read.
+pub fn reset_peak_mib(pid: u32) -> Result<f64, Box<dyn Error>> {
+    fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
+    peak_mib(pid)
+}
+
 /// Returns the resident memory of a process that no file backs, in MiB.
 ///
 /// # Errors

@@ -1,9 +1,8 @@
 //! Reads the peak memory and the CPU time of the global node.
 
-use std::fs;
 use std::time::Duration;
 
-use torii_testing::proc_stats::cpu_seconds;
+use torii_testing::proc_stats::{cpu_seconds, peak_mib, reset_peak_mib};
 
 use crate::Fallible;
 
@@ -23,15 +22,11 @@ impl ProcessUsage {
     /// MiB.
     pub(crate) async fn reset_peak(&self) -> Fallible<f64> {
         tokio::time::sleep(SETTLE_TIME).await;
-        fs::write(format!("/proc/{}/clear_refs", self.0), "5")?;
-        self.peak_mib()
+        Ok(reset_peak_mib(self.0).map_err(|error| error.to_string())?)
     }
 
     pub(crate) fn peak_mib(&self) -> Fallible<f64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.0))?;
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let peak = peak.ok_or("no VmHWM in /proc/PID/status")?;
-        Ok(peak.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+        Ok(peak_mib(self.0).map_err(|error| error.to_string())?)
     }
 
     pub(crate) fn cpu(&self) -> Fallible<Duration> {

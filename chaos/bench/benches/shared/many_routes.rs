@@ -10,7 +10,7 @@ use torii_local::{LocalDeployment, LocalOptions, Server, wait_until};
 use torii_system_tests::route_api::{RouteApi, RouteSpec, external_service};
 
 const ZONE: &str = "east";
-const GATEWAY: &str = "edge";
+pub(crate) const GATEWAY: &str = "edge";
 const BACKEND: &str = "app";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -51,7 +51,7 @@ pub(crate) async fn request(
     Err(format!("{host}/v{version} responds with {status}"))
 }
 
-fn hostname(number: usize) -> String {
+pub(crate) fn hostname(number: usize) -> String {
     format!("route-{number}.example.com")
 }
 

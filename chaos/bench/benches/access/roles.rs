@@ -1,21 +1,13 @@
 //! Measures what roles and pruning cost on a global control plane with 1,000 bindings and 5,000
-//! HTTPRoutes. Prints the medians and writes `target/bench/access.json`.
-//!
-//! Run it with `make bench-access`. The two sides of each ratio alternate, and take turns at going
-//! first.
-//!
-//! | Variable | Default | Meaning |
-//! | --- | --- | --- |
-//! | `TORII_BENCH_ROUNDS` | 10 | Pairs of lists and of applies. Writes have 50 times as many. |
-//! | `TORII_BENCH_BINARY` | The release build | The `torii` binary to measure |
+//! HTTPRoutes.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::{Value, json};
 
 use torii_bench::results::{Results, compare};
-use torii_bench::zone::{BenchResult, env_number};
+use torii_bench::zone::BenchResult;
 use torii_client::RestClient;
 use torii_client::context::RedactedString;
 use torii_local::{LocalDeployment, LocalOptions};
@@ -31,23 +23,12 @@ const TEAMS_WITH_ROUTES: usize = 40;
 const TEAMS_OF_USER: usize = 20;
 const WRITES_PER_ROUND: usize = 50;
 
-fn main() -> BenchResult<()> {
-    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
-    if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
-        return Ok(());
-    }
-    torii_auth::tls::install_provider();
-    let mut results = Results::default();
-    tokio::runtime::Runtime::new()?.block_on(measure(&mut results))?;
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench/access.json");
-    Ok(results.write(&file)?)
-}
-
-async fn measure(results: &mut Results) -> BenchResult<()> {
-    let rounds = env_number("TORII_BENCH_ROUNDS", 10).max(1);
-    let binary = std::env::var_os("TORII_BENCH_BINARY");
-    let binary = binary.map_or_else(torii_testing::torii_binary, PathBuf::from);
-    let options = LocalOptions::new(&binary).nodes(1).zones(&[]);
+pub(crate) async fn measure(
+    results: &mut Results,
+    binary: &Path,
+    rounds: usize,
+) -> BenchResult<()> {
+    let options = LocalOptions::new(binary).nodes(1).zones(&[]);
     let deployment = LocalDeployment::start(options.without_gateways()).await?;
     let admin = deployment.client()?;
     let user = bind_user(&deployment).await?;
