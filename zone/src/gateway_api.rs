@@ -4,6 +4,7 @@
 //! The engine only hands over a persistent map, after it has published the snapshots. All other
 //! work happens in the readers, so status never delays a change of traffic.
 
+pub(crate) mod budget_metrics;
 mod certificates;
 mod conditions;
 mod objects;

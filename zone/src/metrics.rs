@@ -82,6 +82,7 @@ pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
     torii_telemetry::metrics::describe(certificates::metrics::DESCRIPTIONS);
     torii_telemetry::metrics::describe(crate::traffic::prometheus::DESCRIPTIONS);
+    torii_telemetry::metrics::describe(crate::gateway_api::budget_metrics::DESCRIPTIONS);
     torii_ads::metrics::describe();
     torii_audit::metrics::describe();
     torii_store::metrics::describe();

@@ -285,9 +285,15 @@ pub async fn run(
         diagnostics: diagnostics::router(readiness, {
             let evaluator = evaluator.clone();
             let traffic = components.kds_client.traffic.clone();
+            let resolved = route_state.queries.engine.resolved_statuses();
+            let zone = config.name.clone();
             telemetry
                 .with_collector(move || evaluator.record_metrics())
-                .with_text(move |text| traffic.write_metrics(text))
+                .with_text(move |text| {
+                    traffic.write_metrics(text);
+                    let statuses = resolved.borrow().clone().unwrap_or_default();
+                    statuses.write_budget_metrics(&zone, text);
+                })
         }),
     };
     let api_certificate = api_certificate.as_deref();

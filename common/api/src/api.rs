@@ -16,6 +16,7 @@ use torii_store::{Change, Store, View};
 
 use crate::authn::authz::AccessPolicyCache;
 use crate::login::OidcProviders;
+use crate::resources::budget::Budgets;
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::protection::Protection;
 use crate::resources::watch::WatchEventCache;
@@ -143,6 +144,8 @@ pub struct Api {
     pub(crate) planner: Option<crate::Planner>,
     /// Decides which requests a write to `store` would open.
     pub(crate) protection: Arc<Protection>,
+    /// Decides whether a write to `store` costs a Gateway too much.
+    pub(crate) budgets: Arc<Budgets>,
     /// The roles and bindings in `store`.
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
@@ -178,6 +181,7 @@ impl Api {
         Self {
             planner: None,
             protection: Arc::new(Protection::new(mode.clone())),
+            budgets: Arc::default(),
             access: Arc::new(AccessPolicyCache::new(&store)),
             store,
             mode: Arc::new(mode),

@@ -1,6 +1,7 @@
 //! Reading, writing and watching resources, including the single write path.
 
 pub(crate) mod batch;
+pub(crate) mod budget;
 pub(crate) mod cascade;
 pub(crate) mod decode;
 pub mod default_generators;

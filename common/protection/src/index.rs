@@ -15,7 +15,7 @@ use crate::overlap::common_segments;
 use crate::policy::{RESTRICTION_KINDS, Restriction};
 use crate::route::{ROUTE_KINDS, Route, RouteMatch};
 
-const NAMESPACE_KIND: &str = "KubernetesNamespace";
+pub(crate) const NAMESPACE_KIND: &str = "KubernetesNamespace";
 
 /// The matches of one hostname, by their [`common_segments`], their route and their position in it.
 type HostMatches = OrdMap<(String, Option<(ResourceKey, usize)>), Arc<RouteMatch>>;
@@ -64,7 +64,7 @@ fn host_key(port: &Arc<GatewayPort>, hostname: &str) -> HostKey {
 }
 
 /// Returns a hostname, and then the wildcards that cover it, from the narrowest.
-fn covering(hostname: &str) -> Vec<String> {
+pub(crate) fn covering(hostname: &str) -> Vec<String> {
     let mut names = vec![hostname.to_owned()];
     names.extend(
         hostname

@@ -3,8 +3,11 @@
 //! It reads only resources, so its answer needs no zone and no proxy. Where it cannot tell, it assumes
 //! that a restriction is lost. `zone/explain/tests/protection` compares it with what zones serve.
 //!
+//! [`budget`] decides in the same way which objects cost a shared Gateway too much.
+//!
 //! Pure: no I/O, clock or randomness.
 
+pub mod budget;
 mod index;
 mod listener;
 mod loss;

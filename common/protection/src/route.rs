@@ -1,6 +1,6 @@
 //! The matches of all route APIs, in one form.
 
-mod gateway_api;
+pub(crate) mod gateway_api;
 mod kuma;
 
 use std::cmp::{Ordering, Reverse};

@@ -12,6 +12,7 @@
 
 pub mod acceptance;
 mod admission;
+pub mod budget;
 mod crd;
 mod gateway;
 mod http_route;
@@ -45,7 +46,8 @@ pub use policy::{
     SubjectAltName,
 };
 pub use reference::{
-    BackendRef, HOST_KIND, MeshBackend, ObjectRef, ParentRef, host_references, parse_host,
+    BackendRef, HOST_KIND, MeshBackend, ObjectRef, ParentRef, host_references, parent_refs,
+    parse_host,
 };
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{

@@ -9,6 +9,7 @@ mod values;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use crate::gateway_api::budget::{BudgetResource, INVALID_LIMIT};
 use crate::kind::{ComputedLabels, Descriptor, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService, access_role};
 use crate::meta::{ResourceKey, label};
@@ -35,7 +36,7 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 8] = [
+const USER_LABELS: [&str; 12] = [
     OWNER,
     label::ZONES,
     NAMESPACES_LABEL,
@@ -44,6 +45,10 @@ const USER_LABELS: [&str; 8] = [
     label::INSECURE_SKIP_VERIFY,
     gateway_api::label::ALLOW_EXTERNAL_NAME,
     gateway_api::label::ALLOW_UNPROTECTED,
+    BudgetResource::Config.label(),
+    BudgetResource::Regex.label(),
+    BudgetResource::Listeners.label(),
+    BudgetResource::Certificates.label(),
 ];
 /// Torii labels that zones and `torii-kube` set, and that control planes trust.
 const SYSTEM_LABELS: [&str; 6] = [
@@ -155,6 +160,14 @@ pub fn check(
             );
         } else if !matches!(value, "true" | "false") {
             violations.add(label_path(label), "must be 'true' or 'false'");
+        }
+    }
+    for resource in BudgetResource::ALL {
+        let label = resource.label();
+        if descriptor.name != "Gateway" && user_labels.contains_key(label) {
+            violations.add(label_path(label), "applies only to a Gateway: remove it");
+        } else if resource.is_invalid_in(user_labels) {
+            violations.add(label_path(label), INVALID_LIMIT);
         }
     }
     let mut require = |label: &str, expected: &str, reason: &str| {

@@ -7,6 +7,7 @@
 //! checked for features that RE2 lacks. This module does not match anything.
 
 mod latin1;
+mod memory;
 mod normalize;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,8 @@ use regex_syntax::ast::{
 };
 
 use crate::violation::truncate;
+
+pub use memory::program_bytes;
 
 /// Maximum pattern length, in bytes. The AST is hundreds of times larger than the pattern.
 const MAX_PATTERN_BYTES: usize = 8 * 1024;

@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::gateway_api::{is_fault, is_negative, reason, unknown};
 use torii_resource::gateway_api::GatewayAddress;
+use torii_resource::gateway_api::budget::{BudgetUsage, GatewayCost};
 use torii_resource::gateway_api::status::{
-    ApiCondition, ApiConditionStatus, FAILOVER, KEYS_CURRENT, ListenerStatus, ObjectStatus, find,
+    ApiCondition, ApiConditionStatus, BUDGET_VALID, FAILOVER, KEYS_CURRENT, ListenerStatus,
+    ObjectStatus, find,
 };
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
@@ -71,7 +73,7 @@ pub(super) fn conditions(
 /// Returns whether a zone leaves out a condition of this type unless it has something to say.
 fn is_optional(r#type: &str) -> bool {
     is_negative(r#type)
-        || [FAILOVER, KEYS_CURRENT].contains(&r#type)
+        || [BUDGET_VALID, FAILOVER, KEYS_CURRENT].contains(&r#type)
         || r#type.ends_with("Affected")
 }
 
@@ -180,8 +182,19 @@ pub(super) fn gateway(
             .filter_map(|status| status.attached_listener_sets)
             .max(),
         addresses: addresses(answers, is_drained).listed,
+        budget: highest_usage(statuses().filter_map(|status| status.budget.as_deref())),
         ..ObjectStatus::default()
     }
+}
+
+/// Returns the most that each namespace uses in any zone.
+fn highest_usage<'a>(mut zones: impl Iterator<Item = &'a BudgetUsage>) -> Option<Box<BudgetUsage>> {
+    let mut highest = zones.next()?.clone();
+    for (namespace, used) in zones.flat_map(|zone| &zone.used) {
+        let known = highest.used.entry(namespace.clone()).or_default();
+        *known = GatewayCost::from_fn(|resource| known.get(resource).max(used.get(resource)));
+    }
+    Some(Box::new(highest))
 }
 
 /// The addresses of a Gateway in all its zones.

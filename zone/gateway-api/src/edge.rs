@@ -16,7 +16,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use torii_ir::edge::{
     AddressRule, Authentication, Challenges, ClientSettings, Compression, DirectResponse,
-    ErrorPages, ExternalAuthorization, IdentityRule, SessionPersistence, SharedRateLimit,
+    ErrorPages, ExternalAuthorization, IdentityRule, Maintenance, SessionPersistence,
+    SharedRateLimit,
 };
 use torii_ir::tls::CaBundle;
 use torii_ir::{PathRewrite, Secret, SecretName, Source};
@@ -100,6 +101,24 @@ pub enum PolicyContent {
     Rewrite(PathRewrite),
     /// The cookie's name is only the start.
     Session(SessionPersistence),
+}
+
+impl PolicyContent {
+    /// Returns what remains of a policy that is over budget. Maintenance mode must not end, so it only
+    /// loses its pages and its exceptions.
+    fn into_maintenance(self) -> Option<Self> {
+        let Self::ErrorPages(policy) = self else {
+            return None;
+        };
+        Some(Self::ErrorPages(Arc::new(ErrorPages {
+            source: policy.source.clone(),
+            pages: Vec::new(),
+            maintenance: Some(Maintenance {
+                retry_after: policy.maintenance.as_ref()?.retry_after,
+                except: Vec::new(),
+            }),
+        })))
+    }
 }
 
 /// The credentials that a request needs.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::budget::INVALID_LIMIT;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ListenerStatus, ObjectStatus, PROGRAMMED,
+    ACCEPTED, ApiCondition, BUDGET_VALID, ListenerStatus, ObjectStatus, PROGRAMMED,
 };
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 
@@ -31,9 +32,9 @@ pub(crate) struct RouteParent {
 pub(crate) struct ListenerOwner {
     pub(crate) kind: &'static str,
     pub(crate) meta: SourceMeta,
-    /// Empty if the object is rejected as a whole.
+    /// Empty if the object is rejected as a whole, unless its hostnames must stay closed.
     pub(crate) listeners: Vec<CheckedListener>,
-    is_rejected: bool,
+    pub(crate) is_rejected: bool,
     is_accepted: bool,
     conditions: Vec<ApiCondition>,
 }
@@ -152,6 +153,16 @@ impl GatewayListeners {
                     "spec.allowedListeners of Gateway {name} does not include this namespace"
                 );
                 ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
+            } else if let Some(cause) = objects.budgets.rejection(name, &set.meta.key) {
+                let why = ApiFailure::over_budget(&cause);
+                let mut owner = ListenerOwner::rejected(set, &why);
+                if cause.is_closed() {
+                    owner.listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
+                    for listener in &mut owner.listeners {
+                        listener.reject(why.clone());
+                    }
+                }
+                owner
             } else {
                 let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
                 ListenerOwner::new(set, listeners, |listener| {
@@ -213,6 +224,13 @@ impl GatewayListeners {
             );
         }
         owner.conditions.push(resolved_refs(&unresolved));
+        if let Some(resource) = gateway.spec.invalid_budget {
+            let label = resource.label();
+            let message = format!("annotation {label} {INVALID_LIMIT}; the default applies");
+            owner
+                .conditions
+                .push(ApiCondition::new(BUDGET_VALID, false, "Invalid", message));
+        }
 
         let configs = tls
             .and_then(|tls| tls.frontend.as_ref())

@@ -244,6 +244,10 @@ impl CheckedListener {
         })
     }
 
+    pub(crate) fn reject(&mut self, why: ApiFailure) {
+        self.rejection = Some(why);
+    }
+
     pub(crate) fn is_accepted(&self) -> bool {
         self.rejection.is_none() && self.conflict.is_none()
     }

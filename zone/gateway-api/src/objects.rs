@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{ResourceRef, Source};
+use torii_protection::budget::BudgetIndex;
 use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata, RetainedMatches};
+use torii_resource::gateway_api::budget::BudgetResource;
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
@@ -186,6 +188,7 @@ pub(crate) struct ParsedSecret {
 pub(crate) struct MeshedGateway {
     pub(crate) spec: api::Gateway,
     pub(crate) mesh: Arc<str>,
+    pub(crate) invalid_budget: Option<BudgetResource>,
 }
 
 /// All objects that the resolver reads.
@@ -215,6 +218,7 @@ pub(crate) struct ApiObjects {
     pub(crate) retained: ObjectTable<RetainedMatches>,
     pub(crate) retained_by_policy: MultiMap<ResourceKey, ResourceKey>,
     pub(crate) failover: FailoverTable,
+    pub(crate) budgets: BudgetIndex,
     /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
     pub(crate) has_placeholders: bool,
 }
@@ -326,6 +330,9 @@ impl ApiObjects {
                 let new = change.decode::<api::Gateway, _>(resource, |spec| MeshedGateway {
                     spec,
                     mesh: mesh.unwrap_or("default").into(),
+                    invalid_budget: BudgetResource::ALL.into_iter().find(|limited| {
+                        resource.is_some_and(|gateway| limited.is_invalid_in(&gateway.labels))
+                    }),
                 });
                 let versions = self.gateways.put(key, new).into_iter().flatten();
                 change.gateways = versions.map(|gateway| gateway.meta.name.clone()).collect();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use torii_ir::ResourceRef;
 use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_protection::budget::OverBudget;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{ApiCondition, ApiConditionStatus, RESOLVED_REFS};
 use torii_resource::gateway_api::{self as api, NamespacedName, ObjectRef, SourceMeta};
@@ -36,6 +37,15 @@ impl ApiFailure {
     /// Describes something that the control plane is still fetching or ordering.
     pub(crate) fn pending(message: impl Into<String>) -> Self {
         Self::new(PENDING, message)
+    }
+
+    pub(crate) fn over_budget(cause: &OverBudget) -> Self {
+        let effect = if cause.is_closed() {
+            "; its requests fail, so that none is served without a restriction"
+        } else {
+            ""
+        };
+        Self::new("BudgetExceeded", format!("{cause}{effect}"))
     }
 
     pub(crate) fn is_pending(&self) -> bool {

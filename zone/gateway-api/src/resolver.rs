@@ -1,9 +1,10 @@
 //! Keeps the resolved Gateways and all statuses up to date as objects change.
 //!
-//! A flush resolves policies, then listeners, then routes, then Services. Each step marks what the
+//! A flush resolves budgets, policies, listeners, routes and then Services. Each step marks what the
 //! later ones must recompute, so its cost is proportional to the change and to the number of
 //! listeners of the affected Gateways.
 
+mod budget;
 mod edge;
 mod failover;
 mod kuma;
@@ -87,6 +88,8 @@ pub struct GatewayResolver {
     objects: ApiObjects,
     /// Of all objects but routes.
     keys: BTreeSet<ResourceKey>,
+    /// The changes since the last flush.
+    budget_changes: BTreeMap<ResourceKey, Option<Arc<Resource>>>,
     policy_inputs: InputIndex<ResourceKey>,
     gateway_inputs: InputIndex<NamespacedName>,
     route_inputs: InputIndex<ResourceKey>,
@@ -135,6 +138,7 @@ impl GatewayResolver {
         resource: Option<&Arc<Resource>>,
         last_known_good: Option<&[u8]>,
     ) -> Result<(), String> {
+        self.budget_changes.insert(key.clone(), resource.cloned());
         if RouteKind::of(key).is_some() {
             self.put_route(key, resource);
             return Ok(());
@@ -177,6 +181,7 @@ impl GatewayResolver {
         mesh: MeshServiceLookup<'_>,
         origin: KumaOriginLookup<'_>,
     ) -> ResolverChanges {
+        self.update_budgets();
         self.update_mesh_lookups(mesh);
         let mut policies = std::mem::take(&mut self.policy_inputs.dirty);
         for key in &policies {
@@ -419,6 +424,7 @@ impl GatewayResolver {
                 attached_listener_sets: gateway
                     .filter(|_| index == 0)
                     .map(GatewayListeners::accepted_listener_sets),
+                budget: self.objects.budgets.usage(&owner.meta.key).map(Box::new),
                 ..owner.status(statuses.collect())
             };
             status

@@ -2,7 +2,7 @@
 //! route table, so an invalid rule is replaced here by one that fails its own requests.
 
 mod filter;
-mod widen;
+pub(crate) mod widen;
 
 use std::time::Duration;
 
@@ -18,15 +18,6 @@ use crate::route::{RouteSpec, RuleSpecs};
 
 /// The largest weight that the CRDs allow.
 const MAX_WEIGHT: u32 = 1_000_000;
-/// The filters that refuse no request.
-const OPEN_FILTERS: [&str; 6] = [
-    "RequestHeaderModifier",
-    "ResponseHeaderModifier",
-    "RequestMirror",
-    "RequestRedirect",
-    "URLRewrite",
-    "CORS",
-];
 const POLICY_LEVELS: [PolicyLevel; 2] = [PolicyLevel::Route, PolicyLevel::Rule];
 
 /// The matches of one rule.
@@ -207,9 +198,7 @@ fn is_protected(
     references: &[api::HttpBackendRef],
     backends: &mut RouteBackends<'_, '_>,
 ) -> bool {
-    let of_backends = references.iter().flat_map(|reference| &reference.filters);
-    let mut filters = filters.iter().chain(of_backends);
-    if filters.any(|filter| !OPEN_FILTERS.contains(&filter.r#type.as_str())) {
+    if api::acceptance::may_refuse(filters, references) {
         return true;
     }
     let mut policies = backends

@@ -3,6 +3,7 @@
 use torii_api_types::gateway_api::{StatusChange, parent_title};
 use torii_client::{ClientError, RestClient};
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::budget::BudgetResource;
 use torii_resource::gateway_api::status::{
     ApiCondition, ObjectStatus, ParentStatus, mesh_gateways,
 };
@@ -92,6 +93,19 @@ fn lines(status: &ObjectStatus) -> Vec<String> {
     if !status.addresses.is_empty() {
         let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
         lines.push(format!("Addresses: {}", addresses.join(", ")));
+    }
+    if let Some(budget) = &status.budget {
+        for (namespace, used) in &budget.used {
+            let amounts = BudgetResource::ALL.map(|resource| {
+                let amount = resource.format(used.get(resource));
+                let limit = resource.format(budget.limit.get(resource));
+                format!("{} {amount} of {limit}", resource.name())
+            });
+            lines.push(format!(
+                "Budget of namespace {namespace}: {}",
+                amounts.join(", ")
+            ));
+        }
     }
     let listeners = status.listeners.iter().map(|listener| {
         let title = format!(

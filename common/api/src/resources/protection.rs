@@ -91,21 +91,9 @@ impl Protection {
 
     fn index(&self, view: &View) -> ProtectionIndex {
         let mut indexed = self.indexed.lock().unwrap_or_else(PoisonError::into_inner);
-        let version = |key: &ResourceKey| (key.clone(), view.get(key).cloned());
-        let known = indexed.take().and_then(|(other, index)| {
-            // A concurrent write may have an older view.
-            let keys = view
-                .changed_since(&other)
-                .or_else(|| other.changed_since(view))?;
-            Some((index, keys.into_iter().map(version).collect::<Vec<_>>()))
-        });
-        let (mut index, changes) = known.unwrap_or_else(|| {
-            let all = ProtectionIndex::kinds().flat_map(|kind| view.list(kind));
-            (
-                ProtectionIndex::new(&self.mode),
-                all.map(|resource| version(&resource.key)).collect(),
-            )
-        });
+        let empty = ProtectionIndex::new(&self.mode);
+        let (mut index, changes) =
+            missed_changes(indexed.take(), empty, ProtectionIndex::kinds(), view);
         index.update(&changes);
         *indexed = Some((view.clone(), index.clone()));
         index
@@ -144,8 +132,33 @@ impl Protection {
     }
 }
 
+/// Resources by their keys. `None` stands for a deleted one.
+type Versions = Vec<(ResourceKey, Option<Arc<Resource>>)>;
+
+/// Returns an index, and the changes that bring it to `view`: the `known` one if the history reaches its
+/// view, and otherwise the `empty` one with all resources of its `kinds`.
+pub(super) fn missed_changes<I>(
+    known: Option<(View, I)>,
+    empty: I,
+    kinds: impl Iterator<Item = &'static str>,
+    view: &View,
+) -> (I, Versions) {
+    let version = |key: &ResourceKey| (key.clone(), view.get(key).cloned());
+    if let Some((other, index)) = known {
+        // A concurrent write may have an older view.
+        let changed = view
+            .changed_since(&other)
+            .or_else(|| other.changed_since(view));
+        if let Some(keys) = changed {
+            return (index, keys.into_iter().map(version).collect());
+        }
+    }
+    let all = kinds.flat_map(|kind| view.list(kind));
+    (empty, all.map(|resource| version(&resource.key)).collect())
+}
+
 /// Returns a resource as a change with this `stamp` stores it.
-fn written(view: &View, change: &Change, stamp: Stamp) -> Option<Arc<Resource>> {
+pub(super) fn written(view: &View, change: &Change, stamp: Stamp) -> Option<Arc<Resource>> {
     let Op::Put {
         labels,
         spec,

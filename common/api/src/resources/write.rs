@@ -21,6 +21,7 @@ use torii_store::{
 
 use crate::api::{Api, NoopAdmissionHooks};
 use crate::authn::authz::{self, write::WriteContext};
+use crate::resources::budget;
 use crate::resources::edge_policies::{self, Author};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
@@ -216,6 +217,7 @@ pub(crate) async fn commit_all(
         let planned =
             plan_authorized(api, principal, &view, intents, owner).and_then(|mut draft| {
                 check_plain_write(api, &view, principal, &draft.changes[..intents.len()])?;
+                budget::enforce(api, principal, &view, &draft.changes)?;
                 protection::enforce(api, principal, &view, &mut draft, Delivery::AtOnce)?;
                 draft.changes.extend(superseded(&view));
                 Ok(draft)
@@ -402,6 +404,7 @@ pub(crate) async fn admit(
     if can_write {
         quota::check(context, &proposal.changes[..intents.len()])?;
     }
+    budget::enforce(api, principal, &view, &proposal.changes)?;
     Ok(AdmittedBatch {
         removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
         requested: intents.len(),

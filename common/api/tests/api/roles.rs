@@ -1,5 +1,6 @@
 //! AccessRoles and AccessRoleBindings: what each user may read, write and grant.
 
+mod budget;
 mod cascade;
 mod edge;
 mod granting;

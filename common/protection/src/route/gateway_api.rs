@@ -92,7 +92,7 @@ impl Route {
 }
 
 /// No matches means one that every request meets.
-fn or_any<T: Default>(mut specs: Vec<T>) -> impl Iterator<Item = T> {
+pub(crate) fn or_any<T: Default>(mut specs: Vec<T>) -> impl Iterator<Item = T> {
     if specs.is_empty() {
         specs.push(T::default());
     }
@@ -129,7 +129,7 @@ fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rul
     }
 }
 
-fn attaches(
+pub(crate) fn attaches(
     route: &SourceMeta,
     reference: &api::ParentRef,
     listener: &Listener,
@@ -147,6 +147,7 @@ fn attaches(
     let has_protocol = match kind {
         "TCPRoute" => listener.port.protocol == "TCP",
         "TLSRoute" => listener.port.protocol == "TLS",
+        "UDPRoute" => listener.port.protocol == "UDP",
         _ => listener.is_http(),
     };
     has_protocol

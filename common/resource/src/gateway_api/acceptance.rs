@@ -1,8 +1,25 @@
 //! The decisions about routes that both the resolver of a zone and admission make.
 
-use super::{BackendRef, Filter, KubernetesNamespace, NamespaceSelection};
+use super::{BackendRef, Filter, HttpBackendRef, KubernetesNamespace, NamespaceSelection};
 use crate::hostname::covers;
 use crate::re2;
+
+/// The filters that refuse no request.
+const OPEN_FILTERS: [&str; 6] = [
+    "RequestHeaderModifier",
+    "ResponseHeaderModifier",
+    "RequestMirror",
+    "RequestRedirect",
+    "URLRewrite",
+    "CORS",
+];
+
+/// Returns whether a filter of a rule, or of its backends, may refuse a request.
+pub fn may_refuse(filters: &[Filter], backends: &[HttpBackendRef]) -> bool {
+    let of_backends = backends.iter().flat_map(|backend| &backend.filters);
+    let mut all = filters.iter().chain(of_backends);
+    all.any(|filter| !OPEN_FILTERS.contains(&filter.r#type.as_str()))
+}
 
 /// Returns the narrower of two normalized hostnames if the other covers it.
 pub fn intersection<'a, T: AsRef<str>>(a: &'a T, b: &'a T) -> Option<&'a T> {

@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use super::{GROUP, NamespacedName};
 use crate::hostname;
+use crate::meta::Resource;
 use crate::tags::service_namespace;
 use crate::targetref::TargetKind;
 
@@ -64,6 +65,18 @@ pub struct ParentRef {
     /// Selects the listeners with this port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
+}
+
+/// Returns the `parentRefs` of a route without decoding its rules, or none if they are invalid.
+pub fn parent_refs(route: &Resource) -> Vec<ParentRef> {
+    #[derive(Default, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Parents {
+        parent_refs: Vec<ParentRef>,
+    }
+
+    let parents: Parents = serde_json::from_slice(&route.spec).unwrap_or_default();
+    parents.parent_refs
 }
 
 impl ParentRef {

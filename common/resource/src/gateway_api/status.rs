@@ -5,6 +5,7 @@ use utoipa::ToSchema;
 
 use crate::ResourceKey;
 
+use super::budget::BudgetUsage;
 use super::{GatewayAddress, ParentRef};
 
 /// The object is valid and attached.
@@ -26,6 +27,8 @@ pub const KEYS_CURRENT: &str = "torii.io/KeysCurrent";
 pub const FAILOVER: &str = "torii.io/Failover";
 /// The reasons of [`FAILOVER`] with which some backends or zones still fail over.
 pub const PARTIAL_FAILOVER: [&str; 2] = ["UnknownZone", "UnsupportedBackend"];
+/// The annotations that set the budget of a Gateway are valid. Present only while it does not hold.
+pub const BUDGET_VALID: &str = "torii.io/BudgetValid";
 /// The Secret of an ACMECertificate has a certificate, and the last order succeeded.
 pub const ISSUED: &str = "torii.io/Issued";
 
@@ -56,6 +59,9 @@ pub struct ObjectStatus {
     /// Of a Gateway.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<GatewayAddress>,
+    /// Of a Gateway that other namespaces use. Kubernetes has no such field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Box<BudgetUsage>>,
     /// The parents of a route that Torii serves, or the ancestors of a policy or ACMECertificate.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<ParentStatus>,

@@ -13,6 +13,7 @@ use super::table::stored_key;
 use super::{AttachedPolicy, PolicyContent, PolicyFailure, PolicyLevel, ResolvedPolicy};
 use crate::objects::ApiObjects;
 use crate::reference::ApiFailure;
+use crate::rule::widen;
 
 /// How many matches a condition names.
 const MAX_NAMED: usize = 5;
@@ -75,6 +76,10 @@ impl ClosedRequests {
             requests.retain(|entry| !is_whole(entry));
             if requests.is_empty() {
                 return None;
+            }
+            // They may be those of a route that no budget admitted.
+            for closed in &mut requests {
+                widen::large_expressions(&mut closed.matcher);
             }
             Ok(PolicyContent::Closed(requests))
         };

@@ -73,8 +73,13 @@ pub(crate) fn policy(
         Ok(spec) => Exemptions::of(spec, &meta.name.namespace),
         Err(_) => Exemptions::default(),
     };
-    let content = spec.and_then(|spec| reader.content(spec));
-    let failure = content.as_ref().err().cloned();
+    let mut content = spec.and_then(|spec| reader.content(spec));
+    let mut failure = content.as_ref().err().cloned();
+    if let Some(cause) = reader.reader.objects.budgets.policy_rejection(&meta.key) {
+        let why = ApiFailure::over_budget(&cause);
+        failure = Some(why.clone());
+        content = content.and_then(|content| content.into_maintenance().ok_or(why));
+    }
     let resolved = ResolvedPolicy {
         source: reader.source,
         kind,

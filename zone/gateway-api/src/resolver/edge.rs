@@ -150,6 +150,9 @@ impl GatewayResolver {
             for owner in &gateway.owners {
                 self.dirty_statuses
                     .extend(self.edge.keys_for(&owner.meta.key));
+                if owner.is_rejected {
+                    continue;
+                }
                 for listener in &owner.listeners {
                     // The names of a ListenerSet's listeners are chosen by its own namespace.
                     let is_own = owner.meta.key == root.meta.key;

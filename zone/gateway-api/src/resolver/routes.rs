@@ -10,6 +10,7 @@ use torii_resource::gateway_api::status::{
 };
 use torii_resource::{Interner, Resource, ResourceKey};
 
+use super::budget::{self, ClosedRoute};
 use super::{GatewayResolver, set_shared_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::edge::PolicyLevel;
@@ -26,6 +27,7 @@ pub(super) struct AttachedRoute {
     pub(super) route: Arc<ResolvedRoute>,
     /// The form for the listeners that terminate TLS, if others pass it through.
     terminated: Option<Arc<ResolvedRoute>>,
+    closed: Option<Box<ClosedRoute>>,
     pub(super) attachment: Arc<RouteAttachment>,
     backends: Box<[BackendTarget]>,
 }
@@ -123,7 +125,8 @@ impl GatewayResolver {
         mesh: MeshServiceLookup<'_>,
     ) -> (AttachedRoute, Arc<ObjectStatus>) {
         let mut reader = ObjectReader::new(&self.objects);
-        let attachments = attach(route, &self.parents, &mut reader);
+        let mut attachments = attach(route, &self.parents, &mut reader);
+        let closed = budget::detach(key, &mut attachments, &self.objects.budgets);
         let (mut passes_through, mut gateways) = (BTreeMap::new(), BTreeSet::new());
         for attachment in &attachments {
             for listener in attachment.listeners.iter().flatten() {
@@ -191,8 +194,10 @@ impl GatewayResolver {
             gateways: Box::from_iter(gateways),
         };
         let shared = &mut self.shared;
+        let resolved = shared.route(route, &rules);
         let attached = AttachedRoute {
-            route: shared.route(route, &rules),
+            closed: ClosedRoute::new(&resolved, closed).map(Box::new),
+            route: resolved,
             terminated: terminated.map(|rules| shared.route(route, &rules)),
             attachment: shared.attachments.intern(attachment),
             backends: Box::from_iter(used),
@@ -203,6 +208,9 @@ impl GatewayResolver {
     /// Adds a route to its listeners and its backends to their Gateways, or removes them.
     fn count_route(&mut self, attached: &AttachedRoute, is_added: bool) {
         let step = |count: usize| if is_added { count + 1 } else { count - 1 };
+        if let Some(closed) = &attached.closed {
+            self.count_closed(closed, is_added);
+        }
         for (listener, is_passthrough) in &attached.attachment.listeners {
             let terminated = attached.terminated.as_ref().filter(|_| !is_passthrough);
             let route = terminated.unwrap_or(&attached.route);

@@ -2,7 +2,8 @@
 //! that has at least the same precedence. A protected rule fails those requests, so that they do not
 //! reach a rule without its policies.
 
-use torii_ir::{HttpMatch, PathMatch};
+use torii_ir::{HttpMatch, PathMatch, ValueMatch};
+use torii_protection::budget::is_too_large_to_close;
 use torii_resource::gateway_api::{self as api, acceptance::check_regex, matches};
 
 use crate::model::ResolvedMatch;
@@ -47,11 +48,36 @@ fn any_request(index: usize) -> ResolvedMatch {
     }
 }
 
-/// Replaces an invalid regular expression with one for all values that start as it does.
-fn widen_value(match_type: Option<&str>, value: &mut String) {
-    if match_type != Some("RegularExpression") || check_regex(value).is_ok() {
-        return;
+/// Replaces the expressions that cost too much for a match that only answers 500.
+pub(crate) fn large_expressions(matcher: &mut HttpMatch) {
+    if let PathMatch::Regex(pattern) = &mut matcher.path
+        && is_too_large_to_close(pattern)
+    {
+        widen_expression(pattern);
     }
+    let headers = matcher.headers.iter_mut().map(|header| &mut header.value);
+    let query = matcher
+        .query
+        .iter_mut()
+        .map(|parameter| &mut parameter.value);
+    for value in headers.chain(query) {
+        if let ValueMatch::Regex(pattern) = value
+            && is_too_large_to_close(pattern)
+        {
+            widen_expression(pattern);
+        }
+    }
+}
+
+/// Replaces a regular expression if it is invalid.
+fn widen_value(match_type: Option<&str>, value: &mut String) {
+    if match_type == Some("RegularExpression") && check_regex(value).is_err() {
+        widen_expression(value);
+    }
+}
+
+/// Replaces a regular expression with one for all values that start as it does.
+fn widen_expression(value: &mut String) {
     let mut wider = format!("{}.*", literal_prefix(value));
     // The longer expression has precedence.
     while wider.len() < value.len() {

@@ -34,7 +34,11 @@ fn versions() -> Vec<Resource> {
     for listeners in &listeners {
         for id in ["Gateway x/one", "Gateway x/one global", "Gateway x/two"] {
             let allowed = "allowedListeners: {namespaces: {from: All}}";
-            all.push(object(id, &format!("listeners: [{listeners}]\n{allowed}")));
+            let mut gateway = object(id, &format!("listeners: [{listeners}]\n{allowed}"));
+            all.push(gateway.clone());
+            // Room for one route, and for no ListenerSet.
+            gateway.labels.insert("torii.io/budget-config", "64Ki");
+            all.push(gateway);
         }
         for parent in ["one", "two"] {
             let spec =

@@ -9,6 +9,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 use torii_resource::ResourceKey;
 use torii_resource::edge::ACME_OPTION;
+use torii_resource::gateway_api::budget::BudgetResource;
 use torii_resource::gateway_api::{
     CABundle, ConfigMapData, OpaqueSecret, TLSSecret, host_references, label as source,
 };
@@ -200,6 +201,13 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
             && let Some(zones) = object.annotation(label::ZONES)
         {
             labels[label::ZONES] = zones.into();
+        }
+        if key.kind == WatchedKind::Gateway {
+            for name in BudgetResource::ALL.map(BudgetResource::label) {
+                if let Some(limit) = object.annotation(name).or_else(|| object.label(name)) {
+                    labels[name] = limit.into();
+                }
+            }
         }
     }
     let name = key.resource_name();

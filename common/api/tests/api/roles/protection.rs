@@ -73,7 +73,7 @@ async fn protected(kind: &str) -> Fixture {
 }
 
 impl User<'_> {
-    async fn choosing(
+    pub(super) async fn choosing(
         &self,
         choice: &str,
         method: &str,

@@ -193,6 +193,21 @@ async fn tenant_label_depends_only_on_namespace_and_spec() {
 }
 
 #[tokio::test]
+async fn budget_annotation_of_gateway_is_forwarded() {
+    let mut cache = cluster(SyncTarget::Zone);
+    let extra = json!({ "metadata": { "annotations": { "torii.io/budget-regex": "1Mi" } } });
+    put_with(
+        &mut cache,
+        Kind::Gateway,
+        "a/edge",
+        "gatewayClassName: torii",
+        extra,
+    );
+    let forwarded = document(&cache, &key(Kind::Gateway, "a/edge")).await;
+    assert_eq!(forwarded["labels"]["torii.io/budget-regex"], "1Mi");
+}
+
+#[tokio::test]
 async fn only_a_class_can_allow_external_names() {
     let label = torii_resource::gateway_api::label::ALLOW_EXTERNAL_NAME;
     let mut cache = cluster(SyncTarget::Zone);

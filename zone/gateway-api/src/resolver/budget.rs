@@ -1,0 +1,120 @@
+//! Applies the decisions of `torii_protection::budget`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_protection::budget::BudgetIndex;
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::NamespacedName;
+
+use super::GatewayResolver;
+use crate::model::{ResolvedRoute, ResolvedRule, RouteKind};
+use crate::reference::ApiFailure;
+use crate::route::{ListenerKey, ParentAttachment};
+use crate::rule::widen;
+
+/// Listeners, each with its Gateway.
+type Listeners = BTreeMap<ListenerKey, NamespacedName>;
+
+/// A route where it is over budget, and where no other route may get its requests.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct ClosedRoute {
+    route: Arc<ResolvedRoute>,
+    listeners: Listeners,
+}
+
+impl ClosedRoute {
+    /// Returns `None` without listeners.
+    pub(super) fn new(route: &ResolvedRoute, listeners: Listeners) -> Option<Self> {
+        if listeners.is_empty() {
+            return None;
+        }
+        let mut closed = route.clone();
+        for rule in &mut closed.rules {
+            for found in &mut rule.matches {
+                widen::large_expressions(&mut found.matcher);
+            }
+            *rule = ResolvedRule {
+                name: rule.name.take(),
+                matches: std::mem::take(&mut rule.matches),
+                is_invalid: true,
+                ..ResolvedRule::default()
+            };
+        }
+        Some(Self {
+            route: Arc::new(closed),
+            listeners,
+        })
+    }
+}
+
+/// Detaches a route from the Gateways on which it is over budget. Returns where it must stay closed.
+pub(super) fn detach(
+    route: &ResourceKey,
+    attachments: &mut [ParentAttachment<'_>],
+    budgets: &BudgetIndex,
+) -> Listeners {
+    let mut closed = Listeners::new();
+    for attachment in attachments {
+        let parent = attachment.parent;
+        let Ok(listeners) = &attachment.listeners else {
+            continue;
+        };
+        let Some(cause) = budgets.rejection(&parent.gateway, route) else {
+            continue;
+        };
+        if cause.is_closed() {
+            for listener in listeners {
+                closed.insert(
+                    (parent.key.clone(), listener.name.clone()),
+                    parent.gateway.clone(),
+                );
+            }
+        }
+        attachment.listeners = Err(ApiFailure::over_budget(&cause));
+    }
+    closed
+}
+
+impl GatewayResolver {
+    /// Gives the changed objects to the budgets, and marks those whose acceptance or usage changes.
+    pub(super) fn update_budgets(&mut self) {
+        let objects: Vec<_> = std::mem::take(&mut self.budget_changes)
+            .into_iter()
+            .collect();
+        let changes = self.objects.budgets.update(&objects);
+        let gateways = &self.objects.gateways;
+        let name_of =
+            |key: &ResourceKey| gateways.get(key).map(|gateway| gateway.meta.name.clone());
+        for (gateway, key) in changes.objects {
+            if RouteKind::of(&key).is_some() {
+                self.route_inputs.dirty.insert(key);
+            } else if key.kind.as_str() == "ListenerSet" {
+                self.gateway_inputs.dirty.extend(name_of(&gateway));
+            } else {
+                self.edge_inputs.dirty.insert(key);
+            }
+        }
+        self.dirty_outputs
+            .extend(changes.gateways.iter().filter_map(name_of));
+    }
+
+    /// Adds a closed route to its listeners, or removes it.
+    pub(super) fn count_closed(&mut self, closed: &ClosedRoute, is_added: bool) {
+        let route = &closed.route;
+        for (listener, gateway) in &closed.listeners {
+            let routes = self.listener_routes.entry(listener.clone()).or_default();
+            if is_added {
+                routes
+                    .served
+                    .insert(route.resource.clone(), Arc::clone(route));
+            } else {
+                routes.served.remove(&route.resource);
+            }
+            if routes.served.is_empty() {
+                self.listener_routes.remove(listener);
+            }
+            self.dirty_outputs.insert(gateway.clone());
+        }
+    }
+}
