@@ -53,7 +53,9 @@ impl Finding {
                 (NotServed, Reason::RejectedByEnvoy)
             }
             (Code::NoProxies, _) => (NotServed, Reason::NoProxies),
-            (Code::RequestsFailing, _) => (NotServed, Reason::RequestsFailing),
+            (Code::RequestsFailing | Code::ProxyOverloaded, _) => {
+                (NotServed, Reason::RequestsFailing)
+            }
             (_, ProblemCategory::Endpoints | ProblemCategory::Traffic) => {
                 (NotServed, Reason::BackendUnavailable)
             }

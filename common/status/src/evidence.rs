@@ -337,7 +337,8 @@ fn is_shared(problem: &ReportedProblem) -> bool {
         Secret::DESCRIPTOR.name,
         Dataplane::DESCRIPTOR.name,
     ];
-    problem.category() == ProblemCategory::Configuration
+    (problem.category() == ProblemCategory::Configuration
+        || problem.code == ProblemCode::ProxyOverloaded)
         && problem.code != ProblemCode::ListenerWithoutRoutes
         && problem
             .resource

@@ -86,6 +86,19 @@ impl EnvoyAdmin {
         Ok(statistics.lines().any(|line| !line.ends_with(": 0")))
     }
 
+    /// Returns whether the overload manager refuses requests.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn is_overloaded(&self) -> io::Result<bool> {
+        let path = "/stats?type=Gauges&filter=^overload.*stop_accepting_requests.active$";
+        Ok(self
+            .get(path)
+            .await?
+            .lines()
+            .any(|line| line.ends_with(": 1")))
+    }
+
     /// Returns whether Envoy responds at all, with any status. The check is cheap.
     pub(crate) async fn is_alive(&self) -> bool {
         let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new());

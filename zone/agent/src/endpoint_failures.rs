@@ -26,7 +26,7 @@ const FAILURE_COUNTERS_PATH: &str = "/stats?type=Counters&usedonly&filter=(upstr
 const NONE_HEALTHY_SUFFIX: &str = ".upstream_cx_none_healthy";
 /// Envoy serves admin requests on the thread that applies configuration, so wait this many times
 /// the duration of a poll before the next one.
-const POLL_DELAY_FACTOR: u32 = 20;
+pub(crate) const POLL_DELAY_FACTOR: u32 = 20;
 const MAX_POLL_DELAY: Duration = Duration::from_secs(60);
 /// Maximum number of clusters to filter by name. Above this, all clusters are fetched.
 const MAX_FILTERED_CLUSTERS: usize = 50;

@@ -282,6 +282,9 @@ impl AgentFlags {
         xds_proxy.start_calls(&request, EnvoyAdmin::new(&admin), self.renew_token);
         if let Some(traffic) = &mut traffic {
             traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
+            if proxy.may_be_builtin_gateway() && request.resources.max_heap_size_bytes > 0 {
+                traffic.watch_overload(EnvoyAdmin::new(&admin));
+            }
         }
         let policy_services = policy_socket.map(|path| {
             PolicyServices::start(&path, &xds_proxy, request.node())

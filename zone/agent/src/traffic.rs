@@ -9,6 +9,7 @@ mod pending;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use prost::Message as _;
@@ -27,6 +28,7 @@ use torii_status_proto::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
 
 use crate::EnvoyAdmin;
 use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
+use crate::endpoint_failures::POLL_DELAY_FACTOR;
 use crate::xds_proxy::ZoneChannel;
 use entry::TrafficEntry;
 use pending::PendingTraffic;
@@ -35,6 +37,8 @@ use pending::PendingTraffic;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a request after which an empty report shows the zone that counting still works.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// Longest time between two checks for overload. Envoy answers slowly just when it loads too much.
+const MAX_OVERLOAD_POLL_DELAY: Duration = Duration::from_secs(10);
 /// Delay before a stream that ended is opened again.
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 /// Time allowed for the last report after Envoy exits.
@@ -47,6 +51,7 @@ pub(crate) struct TrafficCounter {
     /// A write end that prevents EOF until Envoy has exited.
     keep_open: pipe::Sender,
     pending: Arc<PendingTraffic>,
+    overloaded: Arc<AtomicBool>,
     /// Canceled to report without waiting for a request.
     started: CancellationToken,
     /// Canceled when the pipe has been read to its end.
@@ -67,6 +72,7 @@ impl TrafficCounter {
             keep_open: pipe::OpenOptions::new().open_sender(&path)?,
             path,
             pending: Arc::default(),
+            overloaded: Arc::default(),
             started: CancellationToken::new(),
             ended: CancellationToken::new(),
             tasks: JoinSet::new(),
@@ -89,6 +95,7 @@ impl TrafficCounter {
     pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node, admin: EnvoyAdmin) {
         let (pending, ended) = (Arc::clone(&self.pending), self.ended.clone());
         let started = self.started.clone();
+        let overloaded = Arc::clone(&self.overloaded);
         self.tasks.spawn(async move {
             // Only gateways write to the pipe, so other proxies never open a stream.
             tokio::select! {
@@ -98,12 +105,28 @@ impl TrafficCounter {
                 () = started.cancelled() => {}
             }
             // The xDS streams fail for the same reasons, and report them.
-            while let Err(status) = report(zone.clone(), &node, &admin, &pending, &ended).await {
+            while let Err(status) =
+                report(zone.clone(), &node, &admin, &pending, &overloaded, &ended).await
+            {
                 tracing::debug!(%status, "traffic stream to the zone failed");
                 if ended.is_cancelled() {
                     return;
                 }
                 let _ = tokio::time::timeout(RECONNECT_DELAY, ended.cancelled()).await;
+            }
+        });
+    }
+
+    /// Also reports whether Envoy sheds load. Envoy has no event for that, and logs no request on the
+    /// connections that it closes.
+    pub(crate) fn watch_overload(&mut self, admin: EnvoyAdmin) {
+        let overloaded = Arc::clone(&self.overloaded);
+        let started = self.started.clone();
+        let ended = self.ended.clone();
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = ended.cancelled() => {}
+                () = poll_overload(&admin, &overloaded, &started) => {}
             }
         });
     }
@@ -121,6 +144,24 @@ impl TrafficCounter {
         if flushed.is_err() {
             tracing::warn!("timed out reporting the last traffic counters");
         }
+    }
+}
+
+/// Keeps `overloaded` current, and starts the reports once it is true. Never returns.
+async fn poll_overload(admin: &EnvoyAdmin, overloaded: &AtomicBool, started: &CancellationToken) {
+    let mut delay = HEARTBEAT_INTERVAL;
+    loop {
+        tokio::time::sleep(delay).await;
+        let asked_at = Instant::now();
+        // Without an answer, the last one stands.
+        if let Ok(is_overloaded) = admin.is_overloaded().await {
+            overloaded.store(is_overloaded, Ordering::Relaxed);
+            if is_overloaded {
+                started.cancel();
+            }
+        }
+        delay = (asked_at.elapsed() * POLL_DELAY_FACTOR)
+            .clamp(HEARTBEAT_INTERVAL, MAX_OVERLOAD_POLL_DELAY);
     }
 }
 
@@ -159,6 +200,7 @@ async fn report(
     node: &Node,
     admin: &EnvoyAdmin,
     pending: &PendingTraffic,
+    overloaded: &AtomicBool,
     ended: &CancellationToken,
 ) -> Result<(), Status> {
     let closed = || Status::unavailable("the stream is closed");
@@ -192,7 +234,8 @@ async fn report(
         {
             report = Some(ProxyTrafficReport::default());
         }
-        if let Some(report) = report {
+        if let Some(mut report) = report {
+            report.overloaded = overloaded.load(Ordering::Relaxed);
             reported_at = Instant::now();
             reports.send(report).await.map_err(|_| closed())?;
             acks.message().await?.ok_or_else(closed)?;

@@ -21,6 +21,8 @@ use crate::problem::problem;
 
 /// Time for which status shows that a proxy got no answer about a rate limit.
 const UNANSWERED_SECONDS: u64 = 30;
+/// Time for which status shows that a proxy sheds load. It spans two reports of an idle agent.
+const OVERLOADED_SECONDS: u64 = 8;
 
 /// What the traffic reports say about routes, gateways and proxies. Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +37,8 @@ struct State {
     missing_counters: Vec<Problem>,
     /// When each proxy last said that it got no answer about a rate limit.
     unanswered: BTreeMap<ProxyId, u64>,
+    /// When each proxy last said that it sheds load.
+    overloaded: BTreeMap<ProxyId, u64>,
 }
 
 impl TrafficHealth {
@@ -48,6 +52,17 @@ impl TrafficHealth {
         problems.extend(state.unanswered.keys().map(|proxy| Problem {
             proxy: proxy.to_string(),
             ..problem(code.clone(), &proxy.key(), severity, "", reason)
+        }));
+        let reason = "the gateway is at its memory limit, and refuses requests and connections. Raise the limit, add replicas, or remove configuration";
+        problems.extend(state.overloaded.keys().map(|proxy| Problem {
+            proxy: proxy.to_string(),
+            ..problem(
+                ProblemCode::ProxyOverloaded,
+                &proxy.key(),
+                Severity::Error,
+                "",
+                reason,
+            )
         }));
         problems
     }
@@ -77,6 +92,11 @@ impl TrafficHealth {
     pub(super) fn record_unanswered(&self, proxy: &ProxyId) {
         let state = &mut *self.lock();
         state.unanswered.insert(proxy.clone(), state.now);
+    }
+
+    pub(super) fn record_overload(&self, proxy: &ProxyId) {
+        let state = &mut *self.lock();
+        state.overloaded.insert(proxy.clone(), state.now);
     }
 
     pub(super) fn record_requests(
@@ -121,6 +141,9 @@ impl TrafficHealth {
         state
             .unanswered
             .retain(|_, second| state.now - *second < UNANSWERED_SECONDS);
+        state
+            .overloaded
+            .retain(|_, second| state.now - *second < OVERLOADED_SECONDS);
         state.now += 1;
     }
 
@@ -173,6 +196,17 @@ async fn uncounted_gateways(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overload_is_error_until_reports_stop_saying_so() {
+        let health = TrafficHealth::default();
+        health.record_overload(&crate::testing::id("edge"));
+        for _ in 0..=OVERLOADED_SECONDS {
+            assert_eq!(health.problems()[0].severity(), Severity::Error);
+            health.finish_second(Vec::new(), |_| None);
+        }
+        assert!(health.problems().is_empty());
+    }
 
     #[test]
     fn label_edit_is_not_spec_change() {

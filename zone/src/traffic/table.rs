@@ -272,6 +272,7 @@ mod tests {
         }];
         let report = ProxyTrafficReport {
             node: Vec::new(),
+            overloaded: false,
             series,
             age_ms,
         };

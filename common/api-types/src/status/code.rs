@@ -124,6 +124,8 @@ problem_codes! {
         EndpointsFailing,
         /// Most requests of a route or gateway fail.
         RequestsFailing,
+        /// Envoy's overload manager refuses the requests of a gateway.
+        ProxyOverloaded,
     }
     Proxy {
         /// Envoy rejected a part of its configuration.

@@ -158,6 +158,24 @@ fn warning_changes_no_state_unless_its_code_is_unknown_or_awaits_evidence() {
 }
 
 #[test]
+fn overloaded_proxy_fails_only_its_gateway_and_routes() {
+    for (service, expected) in [
+        ("edge", (NotServed, RequestsFailing)),
+        ("internal", HEALTHY),
+    ] {
+        let proxy = gateway(service, "full", Acknowledged);
+        let problem = error(ProblemCode::ProxyOverloaded, &proxy.key());
+        let mut zone = east_with_proxy(proxy);
+        zone.problems.push(problem);
+        let reports = Reports::new([zone]);
+        for resource in routes().iter().chain(&gateways()) {
+            let status = reports.evaluate(resource);
+            assert_eq!(summary(&status), expected, "{status:?}");
+        }
+    }
+}
+
+#[test]
 fn rejection_is_main_cause_among_several() {
     let [edge, _] = &gateways();
     let mut zone = east_with_proxy(gateway("edge", "b", Rejected));

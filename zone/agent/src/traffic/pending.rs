@@ -100,6 +100,7 @@ impl PendingTraffic {
         });
         Some(ProxyTrafficReport {
             node: Vec::new(),
+            overloaded: false,
             series: series.collect(),
             age_ms: u64::try_from(batch.since.elapsed().as_millis()).unwrap_or(u64::MAX),
         })
