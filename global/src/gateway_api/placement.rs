@@ -159,17 +159,12 @@ impl GatewayPlacement {
                 let users = self.secrets.get(&name).into_iter().flatten();
                 users.filter_map(|user| self.gateways.get(user)).collect()
             }
+            "RetainedMatches" => self.retained_zones(resource),
             kind if has_parents(kind) => {
                 self.zones_of_parents(&parent_refs(resource), &name.namespace)
             }
             kind if EDGE_KINDS.contains(&kind)
-                || [
-                    "ACMEStatus",
-                    "ConfigMapData",
-                    "OpaqueSecret",
-                    "RetainedMatches",
-                ]
-                .contains(&kind) =>
+                || ["ACMEStatus", "ConfigMapData", "OpaqueSecret"].contains(&kind) =>
             {
                 self.edge_zones(&resource.key).collect()
             }

@@ -35,6 +35,8 @@ impl Ancestor {
 pub(super) struct EdgePlacement {
     /// Includes data that does not exist yet.
     ancestors: BTreeMap<ResourceKey, BTreeSet<Ancestor>>,
+    /// The ancestors that a policy has only through its retained matches. No set is empty.
+    only_retained: BTreeMap<ResourceKey, BTreeSet<Ancestor>>,
     meshes: BTreeMap<String, GatewayZones>,
     /// Whether each target of a policy has an ancestor.
     targets: BTreeMap<ResourceKey, bool>,
@@ -50,32 +52,25 @@ impl EdgePlacement {
         if objects().next().is_none() {
             return placement;
         }
-        let mut beyond_targets = BTreeMap::<ResourceKey, BTreeSet<Ancestor>>::new();
+        let mut by_filters = BTreeMap::<ResourceKey, BTreeSet<Ancestor>>::new();
         for route in edge::ROUTES_WITH_FILTERS
             .iter()
             .flat_map(|kind| view.list(kind))
         {
             for policy in edge::filter_references(route) {
-                let all = beyond_targets.entry(policy).or_default();
+                let all = by_filters.entry(policy).or_default();
                 all.extend(ancestors_of(route, gateways));
             }
         }
         for stored in view.list(RetainedMatches::DESCRIPTOR.name) {
-            let retained = RetainedMatches::decode(&stored.spec).unwrap_or_default();
-            let retained_on: BTreeSet<_> = retained
-                .matches
-                .iter()
-                .map(|entry| Ancestor::of(&entry.requests.port.gateway))
-                .collect();
-            beyond_targets
-                .entry(retained.policy())
-                .or_default()
-                .extend(retained_on.iter().cloned());
-            placement.ancestors.insert(stored.key.clone(), retained_on);
+            for (policy, ancestor) in retained_on(stored) {
+                let all = placement.only_retained.entry(policy).or_default();
+                all.insert(ancestor);
+            }
         }
         for object in objects() {
             if edge::policy_kind(object.key.kind.as_str()).is_some() {
-                let named_by = beyond_targets.remove(&object.key).unwrap_or_default();
+                let named_by = by_filters.remove(&object.key).unwrap_or_default();
                 placement.add_policy(object, named_by, view, gateways);
             } else {
                 placement.add_certificate(object, gateways);
@@ -115,6 +110,13 @@ impl EdgePlacement {
             self.targets.insert(target.key, !own.is_empty());
             ancestors.extend(own);
         }
+        if let Some(mut retained) = self.only_retained.remove(&policy.key) {
+            retained.retain(|ancestor| !ancestors.contains(ancestor));
+            if !retained.is_empty() {
+                ancestors.extend(retained.iter().cloned());
+                self.only_retained.insert(policy.key.clone(), retained);
+            }
+        }
         let namespace = SourceMeta::of(policy).name.namespace;
         let spec = serde_json::from_slice(&policy.spec).unwrap_or_default();
         for reference in edge::references(&spec) {
@@ -122,6 +124,13 @@ impl EdgePlacement {
             all.or_default().extend(ancestors.iter().cloned());
         }
         self.ancestors.insert(policy.key.clone(), ancestors);
+    }
+
+    /// Returns whether a target or a filter gives a policy this ancestor.
+    fn is_attached(&self, policy: &ResourceKey, ancestor: &Ancestor) -> bool {
+        let has_ancestor = |all: &BTreeSet<Ancestor>| all.contains(ancestor);
+        self.ancestors.get(policy).is_some_and(has_ancestor)
+            && !self.only_retained.get(policy).is_some_and(has_ancestor)
     }
 
     /// Only this control plane orders the certificate, so no zone gets what it refers to.
@@ -158,6 +167,13 @@ impl GatewayPlacement {
         after: Option<&Resource>,
     ) -> bool {
         let kind = key.kind.as_str();
+        if kind == RetainedMatches::DESCRIPTOR.name {
+            let old = before.map(retained_on).unwrap_or_default();
+            let new = after.map(retained_on).unwrap_or_default();
+            return old
+                .symmetric_difference(&new)
+                .any(|(policy, ancestor)| !self.edge.is_attached(policy, ancestor));
+        }
         let filters = |route: Option<&Resource>| {
             let route = route.filter(|_| edge::ROUTES_WITH_FILTERS.contains(&kind));
             route.map(edge::filter_references).unwrap_or_default()
@@ -165,7 +181,6 @@ impl GatewayPlacement {
         let named = filters(after);
         let has_policy = self.edge.targets.contains_key(key) || !named.is_empty();
         EDGE_KINDS.contains(&kind)
-            || kind == RetainedMatches::DESCRIPTOR.name
             || named != filters(before)
             || has_policy && before.map(parent_refs) != after.map(parent_refs)
     }
@@ -173,10 +188,22 @@ impl GatewayPlacement {
     /// Returns the zones of each ancestor of a policy, of a certificate, or of data that they read.
     pub(super) fn edge_zones(&self, key: &ResourceKey) -> impl Iterator<Item = &GatewayZones> {
         let ancestors = self.edge.ancestors.get(key).into_iter().flatten();
-        ancestors.filter_map(|ancestor| match ancestor {
+        ancestors.filter_map(|ancestor| self.ancestor_zones(ancestor))
+    }
+
+    /// Returns the zones of each gateway that had some of the matches of a RetainedMatches.
+    pub(super) fn retained_zones(&self, stored: &Resource) -> Vec<&GatewayZones> {
+        retained_on(stored)
+            .into_iter()
+            .filter_map(|(_, ancestor)| self.ancestor_zones(&ancestor))
+            .collect()
+    }
+
+    fn ancestor_zones(&self, ancestor: &Ancestor) -> Option<&GatewayZones> {
+        match ancestor {
             Ancestor::Gateway(name) => self.gateways.get(name),
             Ancestor::Mesh(name) => self.edge.meshes.get(name),
-        })
+        }
     }
 
     /// Returns the zones of the ancestor that a status names as `NAMESPACE/NAME` or `kuma.io/MESH`.
@@ -197,6 +224,17 @@ impl GatewayPlacement {
     pub(crate) fn protected(&self) -> &BTreeSet<ResourceKey> {
         &self.edge.protected
     }
+}
+
+/// Returns the policy of a RetainedMatches with each ancestor that had some of the matches.
+fn retained_on(stored: &Resource) -> BTreeSet<(ResourceKey, Ancestor)> {
+    let retained = RetainedMatches::decode(&stored.spec).unwrap_or_default();
+    let mut found = BTreeSet::new();
+    for entry in &retained.matches {
+        let ancestor = Ancestor::of(&entry.requests.port.gateway);
+        found.insert((retained.policy(), ancestor));
+    }
+    found
 }
 
 fn ancestors_of(target: &Resource, gateways: &GatewayPlacement) -> Vec<Ancestor> {

@@ -4,6 +4,7 @@ use torii_api_types::status::ProblemCode;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::ParentStatus;
+use torii_resource::http_match::{HttpMatch, PathMatch};
 use torii_resource::kinds::MeshGateway;
 
 use super::*;
@@ -91,6 +92,54 @@ async fn policies_and_their_data_reach_only_the_zones_of_their_targets() {
             && !moves("new.shop", None, Some(targeted))
     );
     global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn retained_matches_change_the_placement_only_beyond_the_targets() {
+    for (gateway, zone, moves) in [("edge.shop", "east", false), ("other.shop", "west", true)] {
+        let global = with_two_gateways().await;
+        let policy = json!({ "targetRefs": target("Gateway", "edge") });
+        global
+            .create("BodyLimitPolicy", "small.shop", None, policy)
+            .await;
+        let before = GatewayPlacement::new(&global.summed.store.view());
+
+        let matcher = HttpMatch {
+            path: PathMatch::Prefix("/old".to_owned()),
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+        };
+        let requests = json!({
+            "port": { "gateway": ResourceKey::new("Gateway", "", gateway), "number": 80, "protocol": "HTTP" },
+            "hostname": "*",
+            "routeHostname": "*",
+            "kind": "HttpRoute",
+            "match": matcher,
+        });
+        let spec = json!({
+            "policyKind": "BodyLimitPolicy",
+            "policyName": "small.shop",
+            "matches": [{ "requests": requests, "since": 0, "awaitsTarget": false }],
+        });
+        global
+            .create("RetainedMatches", "lost.shop", None, spec)
+            .await;
+        assert!(global.placed(zone).contains(&"small.shop".to_owned()));
+
+        let view = global.summed.store.view();
+        let after = GatewayPlacement::new(&view);
+        let key = ResourceKey::new("RetainedMatches", "", "lost.shop");
+        let stored = &**view.get(&key).unwrap();
+        for other in ["east", "west"] {
+            assert_eq!(after.includes(other, stored), other == zone);
+        }
+        assert_eq!(before != after, moves);
+        assert_eq!(before.policies_depend_on(&key, None, Some(stored)), moves);
+        assert_eq!(after.policies_depend_on(&key, Some(stored), None), moves);
+        assert!(!after.policies_depend_on(&key, Some(stored), Some(stored)));
+        global.summed.store.shutdown().await;
+    }
 }
 
 #[tokio::test]
