@@ -81,8 +81,8 @@ impl GatewayResolver {
                 edge::policy_kind(key.kind.as_str()).zip(self.objects.edge_policies.get(&key));
             let new = stored.map(|(kind, resource)| compile::policy(kind, resource, &mut reader));
             self.edge_inputs.set(&key, reader.inputs);
-            self.kuma.put(&key, new.as_ref());
             if let Some(targets) = self.edge.put(&key, new) {
+                self.kuma.put(&key, self.edge.get(&key));
                 self.route_inputs
                     .invalidate(&ResolverInput::Policy(key.clone()));
                 for target in targets {
