@@ -121,6 +121,7 @@ pub(crate) struct EdgePolicyTable {
     by_key: BTreeMap<ResourceKey, CheckedEdgePolicy>,
     /// By the key that each target has in this zone.
     by_target: MultiMap<ResourceKey, ResourceKey>,
+    with_exemptions: BTreeSet<ResourceKey>,
 }
 
 impl EdgePolicyTable {
@@ -134,6 +135,7 @@ impl EdgePolicyTable {
         let (old, mut targets) = (self.by_key.remove(key), BTreeSet::new());
         let mut is_same = false;
         if let Some(old) = old {
+            self.with_exemptions.remove(key);
             for target in old.affected_keys() {
                 self.by_target.remove(target.clone(), key.clone());
                 targets.insert(target);
@@ -149,13 +151,16 @@ impl EdgePolicyTable {
                 self.by_target.insert(target.clone(), key.clone());
                 targets.insert(target);
             }
+            if !new.resolved.exemptions.routes().is_empty() {
+                self.with_exemptions.insert(key.clone());
+            }
             self.by_key.insert(key.clone(), new);
         }
         (!is_same).then_some(targets)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &CheckedEdgePolicy> {
-        self.by_key.values()
+    pub(crate) fn with_exemptions(&self) -> impl Iterator<Item = &CheckedEdgePolicy> {
+        self.with_exemptions.iter().filter_map(|key| self.get(key))
     }
 
     pub(crate) fn get(&self, key: &ResourceKey) -> Option<&CheckedEdgePolicy> {

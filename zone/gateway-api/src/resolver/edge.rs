@@ -35,7 +35,7 @@ impl GatewayResolver {
         has_kuma_route: impl Fn(&ResourceKey) -> bool,
     ) -> Vec<(&ResourceKey, usize, &ExemptRoute)> {
         let mut found = Vec::new();
-        for policy in self.edge.all() {
+        for policy in self.edge.with_exemptions() {
             for (index, route) in policy.resolved.exemptions.routes().iter().enumerate() {
                 let is_kuma = !api::is_kind(&route.kind);
                 let is_foreign = route
