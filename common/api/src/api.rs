@@ -19,6 +19,7 @@ use crate::login::OidcProviders;
 use crate::resources::budget::Budgets;
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::protection::Protection;
+use crate::resources::quota::Quotas;
 use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
 use crate::tokens::key_usage::SigningKeyUsers;
@@ -146,6 +147,8 @@ pub struct Api {
     pub(crate) protection: Arc<Protection>,
     /// Decides whether a write to `store` costs a Gateway too much.
     pub(crate) budgets: Arc<Budgets>,
+    /// What each team has in `store`.
+    pub(crate) quotas: Arc<Quotas>,
     /// The roles and bindings in `store`.
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
@@ -182,6 +185,7 @@ impl Api {
             planner: None,
             protection: Arc::new(Protection::new(mode.clone())),
             budgets: Arc::default(),
+            quotas: Arc::default(),
             access: Arc::new(AccessPolicyCache::new(&store)),
             store,
             mode: Arc::new(mode),

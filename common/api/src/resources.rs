@@ -20,7 +20,7 @@ pub(crate) mod precondition;
 pub(crate) mod probe_warning;
 pub(crate) mod projected_state;
 pub mod protection;
-mod quota;
+pub(crate) mod quota;
 pub(crate) mod read;
 pub(crate) mod redact;
 pub(crate) mod service_status;

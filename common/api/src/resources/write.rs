@@ -402,7 +402,7 @@ pub(crate) async fn admit(
     }
     let mut proposal = plan(input, intents).map_err(BatchError::Intents)?;
     if can_write {
-        quota::check(context, &proposal.changes[..intents.len()])?;
+        quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
     }
     budget::enforce(api, principal, &view, &proposal.changes)?;
     Ok(AdmittedBatch {
@@ -460,7 +460,7 @@ pub(crate) fn plan_authorized(
     let mut guards = authz::write::check(context, intents)?;
     let mut proposal =
         plan(plan_input(api, principal, view, owner), intents).map_err(BatchError::Intents)?;
-    quota::check(context, &proposal.changes[..intents.len()])?;
+    quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
     proposal.by = actor(principal);
     guards.extend(authz::write::check_dependents(
         context,

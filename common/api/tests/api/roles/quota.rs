@@ -30,5 +30,16 @@ async fn full_namespace_refuses_only_growth_by_its_team() {
     let shop = User::new(&fixture, "bob", &["team-shop"]);
     shop.applies(&http_route("a.shop", "shop.example.com"))
         .await;
-    User::admin(&fixture).applies(&added).await;
+    let admin = User::admin(&fixture);
+    // As `torii-kube` writes.
+    let forwarded = admin
+        .choosing("close", "PUT", "/torii/resources", Some(&added))
+        .await;
+    assert_eq!(forwarded.status, 200, "{}", forwarded.text());
+
+    admin
+        .applies("{type: ConfigMapData, name: pages-0.blog, spec: {data: {page: a}}}")
+        .await;
+    blog.applies(&http_route("c.blog", "c.blog.example.com"))
+        .await;
 }
