@@ -13,11 +13,11 @@ fn limit(name: &str) -> &'static str {
     match name {
         ".torii.status.v1.NodeStatus" | ".torii.traffic.v1.ReceivedTraffic" => "Relayed",
         ".envoy.service.discovery.v3.DeltaDiscoveryResponse"
-        | ".envoy.service.load_stats.v3.LoadStatsRequest"
+        | ".torii.traffic.v1.ProxyTrafficReport" => "Report",
+        ".envoy.service.load_stats.v3.LoadStatsRequest"
         | ".torii.status.v1.ZoneReport"
-        | ".torii.traffic.v1.ProxyTrafficReport"
-        | ".torii.traffic.v1.ZoneTrafficReport" => "Report",
-        _ if name.starts_with(".kuma.") => "Resource",
+        | ".torii.traffic.v1.ZoneTrafficReport" => "Nested",
+        _ if name.starts_with(".kuma.") => "Nested",
         _ => "Standard",
     }
 }

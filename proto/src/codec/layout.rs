@@ -37,9 +37,9 @@ pub enum Limit {
     Standard,
     /// 24 times its length, for long lists of records that consist of small numbers and short names.
     Report,
-    /// 64 times its length, for Kuma's resources, which consist of short lists and maps. A zone
-    /// must not refuse one that the global control plane has stored.
-    Resource,
+    /// 64 times its length, for Kuma's resources and for reports whose records contain short lists
+    /// and maps. An ordinary load report counts as 36 times its length.
+    Nested,
     /// Any amount, for the reports that a global node has accepted and passes on to the others.
     /// Refusing their sum would let one zone hide the status of all.
     Relayed,
@@ -127,7 +127,7 @@ impl Layout {
         let factor: usize = match self.limit {
             Limit::Standard => 8,
             Limit::Report => 24,
-            Limit::Resource => 64,
+            Limit::Nested => 64,
             Limit::Relayed => return Ok(()),
         };
         let limit = MAX_DECODED_BYTES.min(factor * encoded.len().max(MIN_COUNTED_BYTES));

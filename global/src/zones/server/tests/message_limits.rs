@@ -5,9 +5,13 @@ use tonic::Code;
 
 use torii_proto::codec::{HasLayout, MessageError};
 use torii_proto::envoy::config::core::v3::{Extension, Node};
+use torii_proto::envoy::config::endpoint::v3::{
+    ClusterStats, UpstreamEndpointStats, UpstreamLocalityStats,
+};
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, KumaResource};
 use torii_resource::format::any::from_kuma_resource;
@@ -149,7 +153,7 @@ fn largest_reports_with_short_names_are_admitted() {
     };
     assert_eq!(
         check(&ZoneTrafficReport {
-            gateways: vec![idle; 1000]
+            gateways: vec![idle; 3000]
         }),
         Ok(())
     );
@@ -157,10 +161,6 @@ fn largest_reports_with_short_names_are_admitted() {
     let tags = [("kuma.io/service", "backend"), ("kuma.io/zone", "east")];
     let proxy = ProxyReport {
         id: "default/backend-10000".to_owned(),
-        connected: true,
-        connected_since_unix_ms: 1 << 40,
-        envoy_version: "1.40.2".to_owned(),
-        agent_version: "0.1.0".to_owned(),
         services: vec!["backend".to_owned()],
         tags: vec![TagSet {
             tags: tags
@@ -172,6 +172,23 @@ fn largest_reports_with_short_names_are_admitted() {
     let report = ZoneReport {
         proxies: vec![proxy; 30_000],
         ..ZoneReport::default()
+    };
+    assert_eq!(check(&report), Ok(()));
+}
+
+#[test]
+fn load_report_of_25000_active_clusters_is_admitted() {
+    let cluster = ClusterStats {
+        cluster_name: "web_shop_svc_80".to_owned(),
+        upstream_locality_stats: vec![UpstreamLocalityStats {
+            upstream_endpoint_stats: vec![UpstreamEndpointStats::default()],
+            ..UpstreamLocalityStats::default()
+        }],
+        ..ClusterStats::default()
+    };
+    let report = LoadStatsRequest {
+        node: None,
+        cluster_stats: vec![cluster; 25_000],
     };
     assert_eq!(check(&report), Ok(()));
 }
