@@ -194,11 +194,14 @@ impl BudgetIndex {
                 parents.push((key.clone(), resource.cloned()));
                 inputs.insert(key.clone());
             } else if DATA_KINDS.contains(&kind) {
+                let before = self.data_bytes(key);
                 match resource {
                     Some(data) => self.data_bytes.insert(key.clone(), data.spec.len()),
                     None => self.data_bytes.remove(key),
                 };
-                inputs.insert(key.clone());
+                if self.data_bytes(key) != before {
+                    inputs.insert(key.clone());
+                }
             } else if edge::policy_kind(kind).is_some() {
                 inputs.extend(self.put_policy(key, resource));
             }

@@ -308,9 +308,13 @@ impl Account {
                 continue;
             }
             let mut closed = Vec::new();
-            for charge in charges.iter().filter(|charge| charge.policy.is_none()) {
+            for charge in charges
+                .iter()
+                .filter(|charge| charge.policy.is_none() || charge.closed.is_some())
+            {
                 closed.push(Charge {
                     per_host: charge.closed.unwrap_or_default(),
+                    policy: charge.policy.clone(),
                     ..Charge::new(
                         charge.payer.clone(),
                         charge.parent.clone(),

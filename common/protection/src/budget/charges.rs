@@ -12,7 +12,7 @@ use super::account::{Age, Charge, Host};
 use super::cost::{CERTIFICATE, LISTENER, PolicyCost, RouteCost, TEXT};
 use super::{BudgetIndex, GATEWAY, LISTENER_SET, written_key};
 use crate::index::NAMESPACE_KIND;
-use crate::listener::Listener;
+use crate::listener::{Listener, Selection};
 use crate::route::gateway_api::attaches;
 
 /// The charges of one route or ListenerSet.
@@ -52,6 +52,18 @@ fn hosts(listeners: &[&Listener], hostnames: &[String]) -> Arc<[Host]> {
         }
     }
     hosts.into()
+}
+
+/// Returns whether a policy applies to a listener through its Gateway or ListenerSet `parent`.
+fn selects(policy: &PolicyCost, parent: &ResourceKey, listener: &Listener) -> bool {
+    let is_named = |section: &str| {
+        listener.owner == *parent
+            && matches!(&listener.selection, Selection::GatewayApi { name, .. } if name == section)
+    };
+    policy
+        .targets
+        .iter()
+        .any(|(target, section)| target == parent && section.as_deref().is_none_or(is_named))
 }
 
 impl<'a> ObjectCharges<'a> {
@@ -139,8 +151,45 @@ impl<'a> ObjectCharges<'a> {
                 )
             };
             if !charge.hosts.is_empty() {
+                self.add_inherited(gateway, &charge, &listeners, &route.hostnames);
                 let policies = self.route_policies(&route, parent);
                 self.add(gateway, charge, policies);
+            }
+        }
+    }
+
+    /// Charges a route for the pages and keys of its parents in other namespaces, because each of its
+    /// virtual hosts has a copy. The route pays, so that no tenant can get such a policy rejected.
+    fn add_inherited(
+        &mut self,
+        gateway: &ResourceKey,
+        route: &Charge,
+        listeners: &[&Listener],
+        hostnames: &[String],
+    ) {
+        let index = self.index;
+        for parent in BTreeSet::from([gateway, &route.parent]) {
+            if !self.is_foreign(parent) {
+                continue;
+            }
+            for policy in index.policies_of(parent) {
+                let mut selected = listeners.to_vec();
+                selected.retain(|listener| selects(policy, parent, listener));
+                if selected.is_empty() || !policy.has_values() {
+                    continue;
+                }
+                self.inputs.extend(policy.data.iter().map(written_key));
+                let values = policy.per_host(|key| index.data_bytes(key));
+                let charges = self.by_gateway.entry(gateway.clone()).or_default();
+                charges.push(Charge {
+                    policy: Some((policy.age.key.clone(), values)),
+                    closed: route.closed.map(|_| GatewayCost::default()),
+                    ..Charge::new(
+                        route.payer.clone(),
+                        route.parent.clone(),
+                        hosts(&selected, hostnames),
+                    )
+                });
             }
         }
     }
@@ -202,7 +251,7 @@ impl<'a> ObjectCharges<'a> {
             || index
                 .policies_of(&first.gateway)
                 .iter()
-                .any(|policy| policy.restricts);
+                .any(|policy| policy.restricts && policy.has_exceptions);
         let mut fixed = LISTENER.times(set.listeners.len());
         for listener in set.listeners {
             for reference in listener.tls.iter().flat_map(|tls| &tls.certificate_refs) {

@@ -303,8 +303,10 @@ impl PolicyCost {
             cost.add_spec(&spec, resource);
         }
         for target in edge::targets(resource) {
-            // The policies of a Gateway are not charged. They matter only if they protect some routes.
-            if !target.is_kuma() && (target.reference.kind != "Gateway" || cost.has_exceptions) {
+            // The policies of a Gateway matter only if they protect some routes, or add to each host.
+            if !target.is_kuma()
+                && (target.reference.kind != "Gateway" || cost.has_exceptions || cost.has_values())
+            {
                 let key = stored_key(&target.reference.kind, &target.reference.name, meta);
                 cost.targets.push((key, target.reference.section_name));
             }
@@ -345,6 +347,11 @@ impl PolicyCost {
             }
             _ => {}
         }
+    }
+
+    /// Returns whether it has pages or keys.
+    pub(super) fn has_values(&self) -> bool {
+        self.pages != config(0) || !self.data.is_empty()
     }
 
     /// Returns the cost of its pages and keys on one virtual host. `data_bytes` gives the size of each of

@@ -162,6 +162,21 @@ fn newer_policy_is_rejected_when_its_data_grows() {
 }
 
 #[test]
+fn route_pays_for_its_copy_of_gateway_page() {
+    let mut zone = with_budget("config", "200Ki");
+    zone.put(OLD, &route("a.com", ""))
+        .put(NEW, &route("b.com", ""));
+    let policy = "ErrorPagePolicy infra/pages 3";
+    let page = "x".repeat(40_000);
+    zone.put(policy, &format!("targetRefs: [{{kind: Gateway, name: edge}}]\npages: [{{statuses: [503], body: {{inline: {page}}}}}]"));
+    assert_eq!(reason(&zone, policy), ACCEPTED);
+    assert_eq!(reason(&zone, OLD), ACCEPTED);
+    assert_eq!(reason(&zone, NEW), EXCEEDED);
+    zone.remove(policy);
+    assert_eq!(reason(&zone, NEW), ACCEPTED);
+}
+
+#[test]
 fn listener_set_over_budget_keeps_hostname_only_if_protected() {
     let mut zone = with_budget("listeners", "1");
     for (id, hostname) in [
