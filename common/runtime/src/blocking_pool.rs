@@ -1,7 +1,8 @@
 //! Bounded pool for CPU-heavy work whose size a client controls, such as parsing a document.
 //!
 //! The work runs outside the async workers, which also serve `/healthy`, and uses at most half of
-//! the CPUs (at least one). Each [user](current_user) has one thread and a share of the queue.
+//! the CPUs (at least two threads, because one is reserved for admins). Each [user](current_user) has
+//! one thread and a share of the queue.
 
 use std::sync::LazyLock;
 
@@ -20,7 +21,7 @@ pub struct Overloaded;
 /// One pool per process, because all work shares the same CPUs.
 static POOL: LazyLock<Pool> = LazyLock::new(|| {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    Pool::new((processors / 2).max(1), MAX_QUEUED_BYTES)
+    Pool::new((processors / 2).max(2), MAX_QUEUED_BYTES)
 });
 
 /// Runs CPU-heavy `work` on the blocking pool and returns its result.
