@@ -241,6 +241,17 @@ def test_rejected_filter_chain_leaves_the_port_to_the_others(site):
         site.status(host="bad.example.com", tls=True)
 
 
+@pytest.mark.parametrize("site", ["HTTPRoute", "MeshGatewayRoute"], indirect=True)
+def test_zone_does_not_render_a_costly_plan_of_a_viewer(site):
+    deployment = site.deployment
+    token = deployment.write("viewer.token", deployment.torii("generate", "user-token", "--name=viewer", "--valid-for=1h"))
+    pages = [{"statuses": [500 + n], "body": {"inline": str(n) * 60_000}} for n in range(8)]
+    documents = [policy("ErrorPagePolicy", "large", site.on_gateway(), pages=pages)]
+    hosts = [site.route(f"host-{n}", hostnames=[f"host-{n}.example.com"]) for n in range(100)]
+    results = [deployment.run("plan", "--no-replay", "-f", "-", "--token-file", token, documents=documents + added) for added in ([], hosts)]
+    assert ["adds more than 32 MiB" in result.stdout + result.stderr for result in results] == [False, True], results
+
+
 class Provider(services.Issuer):
     """An issuer whose login page has a hostname that Envoy does not accept."""
 

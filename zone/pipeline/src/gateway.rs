@@ -93,6 +93,11 @@ impl GroupRenderer {
         self.last.as_ref().map(|last| &last.translation.gateway)
     }
 
+    /// Returns the IR of `view` without rendering it.
+    pub fn translate(&mut self, view: &Arc<GatewayGroupView>) -> ir::Gateway {
+        self.translator.translate(view).gateway
+    }
+
     /// Returns whether the last render was of `view`.
     pub fn has_rendered(&self, view: &Arc<GatewayGroupView>) -> bool {
         let last = self.last.as_ref();

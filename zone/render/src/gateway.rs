@@ -5,6 +5,7 @@
 pub(crate) mod action;
 mod client;
 pub(crate) mod filter_chain;
+pub mod growth;
 mod host_tables;
 mod listener;
 mod own_routes;

@@ -34,6 +34,8 @@ pub(crate) use rollout::{AffectedGateway, CandidateEffect};
 const TITLE: &str = "Could not plan the change";
 /// How long a plan waits for the others. Meanwhile it occupies a slot of the query stream.
 const MAX_WAIT: Duration = Duration::from_secs(10);
+/// How much the plan of a viewer or a tenant may add to the encoded route tables.
+const MAX_ADDED_BYTES: usize = 32 << 20;
 
 /// Evaluates plans, one at a time, because each holds a clone of the index. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -106,7 +108,9 @@ impl ZonePlanner {
                 // The candidate can have Secrets that are newer than `view`.
                 placeholders::substitute(candidate, &planner.store.view(), batch.as_mut());
             }
-            let comparison = planner.compare(candidate, batch.as_ref(), parameters.tests);
+            let allowed_bytes = (!can_read_secrets).then_some(MAX_ADDED_BYTES);
+            let comparison =
+                planner.compare(candidate, batch.as_ref(), parameters.tests, allowed_bytes)?;
             planner.plan_effects(comparison, parameters)
         };
         self.with_candidate(view.revision(), plan).await?
@@ -123,10 +127,13 @@ impl ZonePlanner {
         let Some(batch) = batch else {
             return Ok(CandidateEffect::default());
         };
-        let compare = move |planner: &Self, own: &mut Candidate| {
-            CandidateEffect::new(planner.compare(own, Some(&batch), false), &batch)
+        let compare = move |planner: &Self, candidate: &mut Candidate| {
+            Ok(CandidateEffect::new(
+                planner.compare(candidate, Some(&batch), false, None)?,
+                &batch,
+            ))
         };
-        self.with_candidate(Revision::ZERO, compare).await
+        self.with_candidate(Revision::ZERO, compare).await?
     }
 
     /// Runs `evaluate` on the blocking pool, with a candidate that has the store's `revision`.

@@ -40,6 +40,11 @@ impl Candidate {
         self.index.apply_with([], changes);
     }
 
+    /// Returns only the IR of a gateway proxy, which takes far less memory than its configuration.
+    pub(crate) fn translate(&mut self, view: &GatewayView) -> torii_ir::Gateway {
+        self.groups.translate(&view.group)
+    }
+
     /// Returns the IR and the configuration of a gateway proxy whose `view` is from this index.
     pub(crate) fn render(
         &mut self,

@@ -130,6 +130,13 @@ impl GroupRenderers {
         state.renderer.render_without(view, rejections)
     }
 
+    pub(super) fn translate(&mut self, view: &Arc<GatewayGroupView>) -> torii_ir::Gateway {
+        let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+        Arc::make_mut(self.groups.entry(key).or_default())
+            .renderer
+            .translate(view)
+    }
+
     fn keep_states(
         &mut self,
         results: Vec<(GroupKey, GroupState, Vec<RenderedProxy>)>,

@@ -13,6 +13,7 @@ use torii_api_types::status::{ProblemCode, ReportedProblem, original_key};
 use torii_index::{GatewayView, ProxyId};
 use torii_ir::{self as ir, AgentTelemetry, TrafficFormat};
 use torii_pipeline::{ConfigDocument, PerProxyInput, PerProxyRenderer, RedactionMode};
+use torii_render::gateway::growth;
 use torii_render::{TypeUrl, XdsSnapshot};
 use torii_resource::ResourceKey;
 use torii_resource::redact::MASK;
@@ -69,12 +70,16 @@ pub(super) struct Version {
 impl ZonePlanner {
     /// Applies `batch` to the candidate, and renders the groups that it affects, or all of them. This
     /// blocks.
+    ///
+    /// # Errors
+    /// Returns 400 if the route tables would grow by more than `allowed_bytes`.
     pub(super) fn compare(
         &self,
         candidate: &mut Candidate,
         batch: Option<&Batch>,
         all_groups: bool,
-    ) -> Comparison {
+        mut allowed_bytes: Option<usize>,
+    ) -> Result<Comparison, Problem> {
         let is_connected = |id: &ProxyId| self.snapshots.is_connected(id);
         // Which proxies are affected is known only when the index has changed.
         let index = candidate.index();
@@ -115,6 +120,18 @@ impl ZonePlanner {
                 counted: current.get(*id).and_then(|(_, counted)| counted.clone()),
                 ..ProxyGroup::default()
             };
+            if let (Some(allowed), [old, Some(new)]) = (&mut allowed_bytes, views) {
+                let old = old.as_ref().map(|view| candidate.translate(view));
+                let added = growth::added_bytes(
+                    &old.unwrap_or_default(),
+                    &candidate.translate(new),
+                    *allowed,
+                );
+                *allowed -= added.ok_or_else(|| Problem::bad_request(format!(
+                    "the change adds more than {} MiB to the route tables of the zone: plan it in parts, or as an admin",
+                    super::MAX_ADDED_BYTES >> 20
+                )))?;
+            }
             let mut renderer = PerProxyRenderer::default();
             let outputs = group.versions.iter_mut().zip(&mut problems);
             for (view, (version, problems)) in views.iter().zip(outputs) {
@@ -125,13 +142,13 @@ impl ZonePlanner {
             }
             groups.push(group);
         }
-        Comparison {
+        Ok(Comparison {
             groups,
             added_problems: problems[1].added_since(&problems[0], &self.zone),
             affects_sidecars: affected.sidecars.iter().any(|id| !id.is_zone_proxy()),
             affects_egress: affected.sidecars.iter().any(ProxyId::is_egress),
             proxies: current.into_keys().collect(),
-        }
+        })
     }
 
     /// Replays the samples of the groups, and returns what changes. This blocks.
