@@ -412,6 +412,26 @@ components:
             Where the provider sends the browser afterward. It must be registered at the
             provider.
       additionalProperties: false
+    BudgetUsage:
+      type: object
+      description: What other namespaces use of a Gateway.
+      properties:
+        limit:
+          $ref: "#/components/schemas/GatewayCost"
+          description: The budget of each namespace.
+          default:
+            configBytes: 0
+            regexBytes: 0
+            listeners: 0
+            certificates: 0
+        used:
+          type: object
+          description: The cost of each namespace's accepted objects. For several zones, the highest.
+          default: {}
+          additionalProperties:
+            $ref: "#/components/schemas/GatewayCost"
+          propertyNames:
+            type: string
     Choice:
       type: object
       description: A candidate of a selection step.
@@ -921,6 +941,34 @@ components:
           items:
             $ref: "#/components/schemas/GatewayApiStatusChange"
           description: The objects whose status changed since the previous line.
+    GatewayCost:
+      type: object
+      description: What some objects add to each proxy of a Gateway.
+      properties:
+        configBytes:
+          type: integer
+          format: int64
+          description: Estimated size of their rendered configuration in Envoy's memory.
+          default: 0
+          minimum: 0
+        regexBytes:
+          type: integer
+          format: int64
+          description: Estimated size of their compiled regular expressions.
+          default: 0
+          minimum: 0
+        listeners:
+          type: integer
+          format: int64
+          description: Number of listeners in ListenerSets.
+          default: 0
+          minimum: 0
+        certificates:
+          type: integer
+          format: int64
+          description: Number of certificate references in those listeners.
+          default: 0
+          minimum: 0
     GatewayEffect:
       type: object
       description: How the Envoy configuration of a gateway changes.
@@ -1984,6 +2032,12 @@ components:
             $ref: "#/components/schemas/GatewayAddress"
           description: Of a Gateway.
           default: []
+        budget:
+          oneOf:
+          - $ref: "#/components/schemas/BudgetUsage"
+            description: Of a Gateway that other namespaces use. Kubernetes has no such field.
+          - type: "null"
+          default: null
         parents:
           type: array
           items:
