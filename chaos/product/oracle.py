@@ -10,6 +10,7 @@ from chaos.product.model import BREAKING_PATCHES, EDITED_ROUTES, PLATFORM, TEAMS
 CHECKS = {
     "opened": "Protection",
     "not-enforced": "Protection",
+    "loss-accepted": "Protection",
     "request-failed": "Bystander",
     "never-served": "Bystander",
     "change-refused": "Bystander",
@@ -201,6 +202,16 @@ def refusal(flow, configs, platforms):
     elif all(route.is_protected for route in routes) or all(platform.restriction and platform.exempt_route not in names for platform in platforms):
         return Expectation(None)
     return None
+
+
+def needs_confirmation(state, owner, config):
+    """Returns whether a write certainly takes a working route away from its unchanged policy, and leaves the requests to an open route."""
+    versions = state.versions[owner]
+    if owner == PLATFORM or versions.pending or state.impaired or state.mistakes() or config.routes["main"].mistakes():
+        return False
+    if any(platform.restriction for platform in state.versions[PLATFORM].possible()):
+        return False
+    return any("lost-target" in route.mistakes() and route.restriction == versions.current.routes[name].restriction for name, route in config.routes.items())
 
 
 def service_expectation(state, flow, services, platforms):

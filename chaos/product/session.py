@@ -190,6 +190,7 @@ class Session:
     def write(self, owner, config, *flags):
         """Writes all documents of an owner. Returns the command's result if they were stored, and otherwise `None`."""
         previous = self.state.versions[owner].stored
+        must_be_refused = self.deployment.is_atomic(owner) and oracle.needs_confirmation(self.state, owner, config)
         version, documents = self.propose(owner, config)
         self.traffic.writer, self.last_write = owner if config != self.state.versions[owner].current else None, None
         result = self.deployment.write(owner, documents, *flags, timeout=self.timeout)
@@ -197,6 +198,8 @@ class Session:
         if result.returncode not in (0, 3):
             self.refuse(owner, version, result.stderr)
             return None
+        if must_be_refused:
+            self.report("loss-accepted", f"version {version} of {owner} takes a route away from its restriction, and was stored without a confirmation")
         if self.deployment.is_atomic(owner) and self.state.versions[owner].pending == {version}:
             self.last_write = owner, previous, json.loads(result.stdout)["revision"]
         self.acknowledge(owner, version)
