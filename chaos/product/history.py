@@ -34,6 +34,8 @@ MANNERS = "drop|reset|one-way|lose"
 ARGUMENTS = {"team": (*model.TEAMS, model.PLATFORM), "route": (*model.PATHS, "tcp"), "extent": ("alone", "with-policy")}
 EPISODES = 4
 FOCUS = 0.85
+# Every fifth history on hosts starts with this. It is not mixed with other faults: a proxy that also loses its saved configuration goes back.
+REWIND_EPISODE = ("protect blog checkout api-key", "apply-and-rewind-zone", "wait 20", "recover")
 
 
 def any_of(values):
@@ -192,6 +194,8 @@ def generate(seed, is_cluster=False, episodes=EPISODES):
     parts.sort(key=lambda steps: ("shorten-token", "short-lifetimes") in steps)
     if is_cluster:
         options = options & {"wildcards"} | {"cluster"}
+    elif seed % 5 == 0 and "standby" not in options:
+        parts.insert(0, [(step, None) for step in REWIND_EPISODE])
     return History(api, consistent(api, options), *zip(*itertools.chain(*parts)))
 
 

@@ -1,12 +1,14 @@
 """Faults. Each lasts until an `end` step, or until `recover`."""
 
+import shutil
 import signal
 import time
 
 from chaos.product import backends, checks
 from chaos.product.actions import action
+from chaos.product.actions.writes import apply
 from chaos.product.deployment import output_of
-from chaos.product.hosts import ADDRESSES
+from chaos.product.hosts import ADDRESSES, run
 from chaos.product.model import PLATFORM, ZONES, service_name
 from chaos.product.oracle import Flow, zone_of
 from chaos.product.session import PATIENCE_SECONDS, require
@@ -170,6 +172,27 @@ def lag_node(session):
             checks.drop_old_versions(session, "blog", "west-gateway")
             session.update()
     cut(session, "west-zone", [hosts["east"], hosts["node-2"]], f"ip ADDRESS {ADDRESSES['west']} tcp PORT 5685", "reset")
+
+
+@action()
+def apply_and_rewind_zone(session):
+    """Writes the edits. The zone west then restarts with its data from before, and cannot reach the global control plane."""
+    service = service_of(session, "west-zone")
+    require(session.edited and session.is_calm and not session.faults and "standby" not in session.state.options)
+    data, older = service.host.disk / "zone", service.host.disk / "older-zone"
+    service.signal(signal.SIGSTOP, "west-zone")
+    run("cp", "--archive", data, older)
+    service.signal(signal.SIGCONT, "west-zone")
+    apply(session)
+    checks.changes_take_effect(session)
+    checks.expectations_come_true(session)
+    partition(session, "west-zone", "reset")
+    # Its supervisor must not start it before the data is in place.
+    service.signal(signal.SIGSTOP, "west-zone")
+    shutil.rmtree(data)
+    older.rename(data)
+    kill(session, "west-zone")
+    session.wait(lambda: session.deployment.rest("/meshes/default", at="west").status != 200, START_SECONDS)
 
 
 def cut(session, name, hosts, match, manner):
