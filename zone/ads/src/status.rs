@@ -51,6 +51,11 @@ pub struct ProxyStatus {
 }
 
 impl ProxyStatus {
+    /// Returns whether Envoy has ACKed each resource. A proxy is not pending after a NACK either.
+    pub fn has_accepted_all(&self) -> bool {
+        !self.pending && self.rejections.is_empty()
+    }
+
     /// Returns whether `torii dp run` runs the proxy.
     pub fn has_torii_agent(&self) -> bool {
         !self.agent_version.is_empty() && !self.agent_version.starts_with("kuma-dp ")

@@ -282,6 +282,7 @@ impl Engine {
         let Some(proxy) = self.containment.proxies.get_mut(id) else {
             return;
         };
+        let has_accepted = status.has_accepted_all();
         let Some(feedback) = status.feedback else {
             return;
         };
@@ -291,7 +292,7 @@ impl Engine {
                 let running = proxy.search_rejected(&feedback, &status.envoy_version);
                 self.continue_search(id, running).await;
             }
-            (Phase::Idle, _) if is_current && !status.pending => self.record_accepted(id).await,
+            (Phase::Idle, _) if is_current && has_accepted => self.record_accepted(id).await,
             (Phase::Searching(mut running), Some(outcome)) if is_current => {
                 running.search.record(match outcome {
                     TrialOutcome::Accepted => None,
@@ -480,3 +481,6 @@ impl Engine {
         parts.into_values().collect()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -107,14 +107,14 @@ async fn rebuild_closes_stream_of_deleted_dataplane() {
 }
 
 /// Commits a YAML document to the store.
-async fn write(zone: &TestZone, yaml: &str) {
+pub(super) async fn write(zone: &TestZone, yaml: &str) {
     let resource = resource(yaml);
     let stored = zone.store.view().get(&resource.key).cloned();
     let change = copy(resource, stored.as_deref()).unwrap();
     zone.commit(vec![change], None).await;
 }
 
-fn engine(zone: &TestZone, snapshots: &SnapshotCache) -> (Engine, EngineHandle) {
+pub(super) fn engine(zone: &TestZone, snapshots: &SnapshotCache) -> (Engine, EngineHandle) {
     let certificates = ProxyCertificates::new(clock::now);
     let (store, endpoint_health) = (zone.store.clone(), EndpointHealthTracker::default());
     Engine::new(

@@ -1,0 +1,56 @@
+use torii_ads::{Feedback, ProxyEvent, ProxyProgress, Rejection};
+use torii_render::{DataplaneFeatures, TypeUrl};
+use torii_resource::Revision;
+
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::engine::tests::{engine, write};
+use crate::proxies::instance_id::ProxyInstanceId;
+use crate::testing::{TestZone, authenticated_proxy, gateway, id, token};
+
+const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
+    conf: {listeners: [{port: 8080, protocol: HTTP}]}}";
+const PATCH: &str = "{type: ProxyTemplate, mesh: default, name: buffer, selectors: [{match: {kuma.io/service: edge}}], \
+    conf: {imports: [gateway-proxy], modifications: [{listener: {operation: patch, value: 'perConnectionBufferLimitBytes: LIMIT'}}]}}";
+
+#[tokio::test]
+async fn patch_is_not_saved_as_accepted_while_nack_remains() {
+    let zone = TestZone::synced().await;
+    write(&zone, &gateway("gw", "edge")).await;
+    write(&zone, GATEWAY).await;
+    let snapshots = SnapshotCache::default();
+    let (mut engine, _handle) = engine(&zone, &snapshots);
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let _stream = snapshots.open(
+        &proxy,
+        DataplaneFeatures::default(),
+        &ProxyInstanceId::default(),
+    );
+    let reporter = engine.status_table().open(id("gw"), String::new());
+    let nack = Rejection {
+        type_url: TypeUrl::Listener,
+        resource: "edge:HTTP:8080".to_owned(),
+        message: "cannot bind".to_owned(),
+        revision: Revision(5),
+    };
+
+    let mut saved = Vec::new();
+    for (limit, rejections) in [("1024", vec![]), ("2048", vec![nack]), ("4096", vec![])] {
+        write(&zone, &PATCH.replace("LIMIT", limit)).await;
+        engine.rebuild(&zone.store.view()).await;
+        let feedback = Feedback {
+            sequence: engine.containment.proxies[&id("gw")].sequence,
+            ..Feedback::default()
+        };
+        reporter.report(ProxyEvent::Progress(ProxyProgress {
+            rejections,
+            feedback: Some(Box::new(feedback)),
+            ..ProxyProgress::default()
+        }));
+        engine.handle_feedback().await;
+        let inputs = &engine.containment.proxies[&id("gw")].latest.inputs;
+        saved.push(engine.containment.records.accepted_patches(inputs));
+    }
+    assert_eq!(saved[0], saved[1], "the rejected version was saved");
+    assert_ne!(saved[0], saved[2], "the accepted version was not saved");
+    zone.shutdown().await;
+}
