@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use torii_auth::keys::KeyError;
+use torii_cluster::node_dir::BootstrapSecrets;
 use torii_reconcile::ReconcileStatus;
 use torii_runtime::Backoff;
 use torii_store::{ClusterVersion, Error, Store};
 
 use crate::cluster::cluster_id;
-use crate::node_dir::BootstrapSecrets;
 use crate::reconcilers::bootstrap::BootstrapReconciler;
 
 /// Creates the cluster's initial resources with ID `cluster` unless they exist, then deletes the

@@ -10,6 +10,7 @@ mod plan;
 mod routes;
 
 use std::sync::Arc;
+use torii_cluster::ca_state::{AppliedTrustBundle, CurrentTrust};
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -23,8 +24,7 @@ pub use torii_api_types::ca::{CaRotationRequest, CaStatus, TrustBundleAck};
 pub(crate) use self::node::watch_ca_rotation;
 pub(crate) use self::plan::ca_resource_keys;
 pub(crate) use self::routes::routes;
-pub use crate::ca_state::CaRotationPhase;
-use crate::ca_state::{AppliedTrustBundle, CurrentTrust};
+pub use torii_cluster::ca_state::CaRotationPhase;
 
 /// Response header with the digest of the trust bundle. A client fetches the bundle again when the
 /// digest changes.

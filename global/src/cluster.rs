@@ -1,4 +1,4 @@
-//! The cluster's identity in the replicated state: its ID and its CA key.
+//! The cluster's ID in the replicated state.
 
 use torii_resource::kinds::Config;
 use torii_resource::{Resource, ResourceKey};
@@ -6,9 +6,6 @@ use torii_store::View;
 
 /// Name of the Config that holds the cluster ID. Zones wait for this resource.
 pub(crate) const CLUSTER_ID: &str = "kuma-cluster-id";
-/// Name of the GlobalSecret that holds the key of the cluster CA, which signs the certificates of
-/// new nodes.
-pub(crate) const CA_KEY: &str = "cluster-ca-key";
 
 /// Returns the cluster ID, or `None` if the cluster has not been bootstrapped.
 pub(crate) fn cluster_id(view: &View) -> Option<String> {

@@ -30,8 +30,6 @@ pub const HTTP_PORT: u16 = 5681;
 pub const API_PORT: u16 = 5682;
 /// Default port of the KDS server.
 pub const KDS_PORT: u16 = 5685;
-/// Port for Raft and the other peer services.
-pub const PEER_PORT: u16 = 5686;
 /// Default time between scheduled backups. The alert `ToriiBackupOld` allows an hour more.
 const BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Default number of scheduled backups to keep.

@@ -1,4 +1,4 @@
-//! The Raft-replicated global control plane: cluster bootstrap and membership, the REST API, the
+//! The Raft-replicated global control plane: cluster bootstrap, the REST API, the
 //! KDS server, and zone status.
 //!
 //! This crate renders no Envoy configuration and does not depend on the zone crates. The types that
@@ -9,28 +9,20 @@ mod adoption;
 pub mod backup;
 mod bootstrap;
 pub mod ca_rotation;
-mod ca_state;
 mod cluster;
 pub mod config;
-mod dial;
 mod gateway_api;
-pub mod init;
-pub mod members;
 mod metrics;
-pub mod node_dir;
-mod peers;
 mod ports;
 mod reconcilers;
 pub mod restore;
 mod routes;
 mod start;
 mod status;
-mod store;
 pub mod zone_allowlist;
 mod zone_query;
 mod zones;
 
-pub use init::{GlobalAdminCredentials, InitError, init};
 pub use metrics::describe as describe_metrics;
 pub use routes::openapi;
 pub use start::{GlobalStartError, run};

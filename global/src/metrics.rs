@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use torii_api::admin::{expiry, last_backup, problems};
 use torii_api::status;
-use torii_auth::tls::CertificateInfo;
 use torii_telemetry::metrics::{Description, Type};
 
 const SYNC_DURATION: &str = "torii_kds_sync_duration_seconds";
@@ -108,11 +107,6 @@ impl InitialSyncMetrics {
 /// Records the number of zone names allowed to connect without a token.
 pub(crate) fn set_unauthenticated_zones(count: usize) {
     metrics::gauge!(UNAUTHENTICATED_ZONES).set(count as f64);
-}
-
-/// Records the expiry of the node's current certificate.
-pub(crate) fn set_certificate_expiry(certificate: &CertificateInfo) {
-    metrics::gauge!(expiry::METRIC, "kind" => "node certificate").set(certificate.not_after as f64);
 }
 
 #[cfg(test)]

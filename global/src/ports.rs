@@ -2,26 +2,22 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
-use axum::middleware::from_fn_with_state;
 use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use torii_auth::tls::{CertificateFiles, ReloadableCert, ReloadableTrustStore, TlsError};
-use torii_runtime::grpc_limits::limit_streams;
+use torii_cluster::members::Members;
+use torii_cluster::peers::{self, PEER_PORT};
+use torii_cluster::port::{self, PeerPort};
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
 use torii_status_proto::status::v1::status_peer_server::StatusPeerServer;
 use torii_status_proto::traffic::v1::traffic_peer_server::TrafficPeerServer;
-use torii_store::Store;
 
-use crate::config::{GlobalConfig, HTTP_PORT, PEER_PORT};
-use crate::members::{Members, peer_authz};
-use crate::peers;
+use crate::config::{GlobalConfig, HTTP_PORT};
 use crate::zone_query::ZoneQueryRouter;
 
 /// The bound listeners of a node.
@@ -43,36 +39,12 @@ pub(crate) struct GlobalRouters {
     pub(crate) http: Router,
 }
 
-/// Handle of the running peer port. It closes last, because in-flight client and zone requests need
-/// the peers to complete, and the leader's streams end only when the store stops.
-pub(crate) struct PeerPort {
-    tasks: Tasks,
-    stop: CancellationToken,
-}
-
-impl PeerPort {
-    /// Closes the port and waits up to `deadline` for its tasks. Call this after the store has
-    /// stopped.
-    pub(crate) async fn close(self, deadline: Duration) {
-        self.stop.cancel();
-        self.tasks.join(deadline).await;
-    }
-}
-
 /// Builds the router of the peer port, behind the membership check.
-pub(crate) fn peer_router(store: &Store, members: &Members, queries: &ZoneQueryRouter) -> Router {
-    let services = Routes::new(store.peer_service())
-        .add_service(members.service())
-        .add_service(StatusPeerServer::new(queries.shared.clone()))
+pub(crate) fn peer_router(members: &Members, queries: &ZoneQueryRouter) -> Router {
+    let services = Routes::new(StatusPeerServer::new(queries.shared.clone()))
         .add_service(TrafficPeerServer::new(queries.shared.traffic.clone()))
-        .add_service(queries.service())
-        .prepare()
-        .into_axum_router();
-    // A member forwards the requests of all its clients, so it has no quota.
-    limit_streams(services, "peers", |_| None).layer(from_fn_with_state(
-        members.authorizer().clone(),
-        peer_authz::authorize,
-    ))
+        .add_service(queries.service());
+    port::router(members, services, Router::new())
 }
 
 impl GlobalPorts {
@@ -116,18 +88,13 @@ impl GlobalPorts {
         api_certificate: Option<&CertificateFiles>,
         routers: GlobalRouters,
     ) -> Result<PeerPort, TlsError> {
-        let port = PeerPort {
-            tasks: Tasks::new(tasks.shutdown().clone()),
-            stop: CancellationToken::new(),
-        };
-        if let Some(listener) = self.peers {
-            let (tls, options) = (
-                peers::server_tls(trust_store, certificate)?,
-                ServeOptions::for_peers("peers"),
-            );
-            let serving = serve_tls(listener, tls, routers.peers, port.stop.clone(), options);
-            port.tasks.spawn("port peers", TaskRule::ESSENTIAL, serving);
-        }
+        let port = PeerPort::serve(
+            self.peers,
+            trust_store,
+            certificate,
+            routers.peers,
+            tasks.shutdown(),
+        )?;
         let stop = || tasks.shutdown().token();
         let public = peers::public_tls(certificate)?;
         let api =

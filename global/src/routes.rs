@@ -17,26 +17,28 @@ use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
-use torii_api_types::status::{ControlPlaneRole, ProblemCode, SecretPlacement, Status, ZoneKind};
+use torii_api_types::status::{ControlPlaneRole, SecretPlacement, Status, ZoneKind};
 use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_auth::tls::CertificateFiles;
+use torii_cluster::ca_state;
+use torii_cluster::members;
+use torii_cluster::status::{
+    disk_problems, failure_tolerance, node_disk, raft_timing, read_problem, to_node_problems,
+};
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Access, Kind as _, Mode, ResourceKey};
 use torii_runtime::{blocking_pool, clock};
-use torii_store::{Error as StoreError, Store, UnreachableVoter, View};
+use torii_store::{Store, View};
 use utoipa_axum::routes;
 
 use crate::ca_rotation;
-use crate::ca_state;
 use crate::cluster::cluster_id;
 use crate::gateway_api::SummedStatus;
-use crate::members;
 use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
-use crate::status::raft::{disk_problems, failure_tolerance, node_disk, raft_timing, read_problem};
 use crate::zones;
 
 /// State shared by the route handlers.
@@ -341,40 +343,6 @@ fn name_remote_ingress(problem: &mut document::ReportedProblem, view: &View) {
     {
         problem.subject = format!("ZoneIngress {name} of zone {zone}");
     }
-}
-
-/// Converts the leader's view of the nodes to problems. An error in `inconsistent` means that no
-/// leader responded.
-fn to_node_problems(
-    inconsistent: Result<Vec<String>, StoreError>,
-    unreachable: &[UnreachableVoter],
-) -> Vec<document::ReportedProblem> {
-    let problem = |code, subject: String, reason: String| document::ReportedProblem {
-        subject,
-        ..document::ReportedProblem::error(code, reason)
-    };
-    let inconsistent = match inconsistent {
-        Ok(nodes) => nodes,
-        Err(error) => {
-            let reason =
-                format!("no leader is reachable, so this node cannot accept writes: {error}");
-            return vec![problem(ProblemCode::NoLeader, String::new(), reason)];
-        }
-    };
-    let differing = inconsistent.iter().map(|node| {
-        let remedy =
-            "compare its data with a backup, then move its data directory aside and let the node rejoin";
-        let reason = format!("state differs from the other nodes: {remedy}");
-        problem(ProblemCode::NodeInconsistent, format!("node {node}"), reason)
-    });
-    let unreachable = unreachable.iter().map(|node| {
-        let reason = format!(
-            "is not receiving log entries: the leader cannot reach it at {}. Another failure may lose quorum",
-            node.address
-        );
-        problem(ProblemCode::NodeUnreachable, format!("node {}", node.name), reason)
-    });
-    differing.chain(unreachable).collect()
 }
 
 #[cfg(test)]

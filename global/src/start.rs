@@ -20,6 +20,12 @@ use torii_audit::{AuditLog, Via};
 use torii_auth::keys::SigningKey;
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
+use torii_cluster::ca_state::{self, CurrentTrust};
+use torii_cluster::dial::Dialer;
+use torii_cluster::init::{self, GlobalAdminCredentials, InitError};
+use torii_cluster::members::{self, Members};
+use torii_cluster::node_dir::{NodeDir, NodeDirError};
+use torii_cluster::store;
 use torii_console::WebConsole;
 use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
@@ -34,14 +40,9 @@ use crate::admission::GlobalAdmissionHooks;
 use crate::backup;
 use crate::bootstrap;
 use crate::ca_rotation;
-use crate::ca_state::{self, CurrentTrust};
 use crate::cluster::cluster_id;
 use crate::config::GlobalConfig;
-use crate::dial::Dialer;
-use crate::init::{self, GlobalAdminCredentials, InitError};
-use crate::members::{self, Members};
 use crate::metrics;
-use crate::node_dir::{NodeDir, NodeDirError};
 use crate::ports::{self, GlobalPorts, GlobalRouters};
 use crate::reconcilers::acme;
 use crate::reconcilers::drains::DrainReconciler;
@@ -52,7 +53,6 @@ use crate::reconcilers::vips::GlobalVipReconciler;
 use crate::routes::{self, GlobalRouteState};
 use crate::status::gossip::SharedStatus;
 use crate::status::peer_watch;
-use crate::store;
 use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::{ZoneQueryRouter, ZoneQueryStreams};
 use crate::zones::{self, KdsServerState};
@@ -132,7 +132,7 @@ pub async fn run(
     };
     if node_dir.bootstrap_secrets.is_none()
         && node_dir.cluster.members.len() == 1
-        && !store::has_data(&config)
+        && !store::has_data(&config.store_dir())
     {
         return Err(GlobalStartError::DataLost);
     }
@@ -154,7 +154,9 @@ pub async fn run(
     let trust = CurrentTrust::new(node_dir.trust_store()?);
     ca_state::record_ca_expiry(&node_dir.ca_pem);
     let dialer = Dialer::new(&trust.trust_store, &certificate)?;
-    let store = store::open(&config, &node_dir, &dialer).await?;
+    let mut store_config = store::config(&node_dir, config.store_dir(), config.raft_timeouts);
+    config.history.apply(&mut store_config);
+    let store = store::open(store_config.clone(), &dialer).await?;
     let audit_log = AuditLog::open(config.audit.clone(), format!("node {node}"));
     let shared = SharedStatus::new(&node, shutdown.token());
     let keys = TokenKeys::new(&store);
@@ -329,7 +331,7 @@ pub async fn run(
         .watching(store.disk())
         .watching(store.peer_disks());
     let routers = GlobalRouters {
-        peers: ports::peer_router(&store, &members, &queries),
+        peers: ports::peer_router(&members, &queries),
         kds: audit_log.layer(zones::router(&zones), Via::Kds),
         http: console.serve_with(router_with(api.clone().without_tls(), global_routes())),
         api: console.serve_with(ca_rotation::with_digest_header(
@@ -358,7 +360,7 @@ pub async fn run(
     // Stop streams and requests first, then the store, then the peer port.
     tasks.join(SHUTDOWN_TIMEOUT).await;
     audit_log.close().await;
-    store::close(&store, &config, &node_dir).await;
+    store::close(&store, &store_config).await;
     peer_port.close(SHUTDOWN_TIMEOUT).await;
     Ok(())
 }
@@ -391,7 +393,7 @@ fn load_single_node_dir(
     on_bootstrap: impl FnOnce(&GlobalAdminCredentials),
 ) -> Result<NodeDir, GlobalStartError> {
     let path = config.node_dir();
-    let has_data = store::has_data(config);
+    let has_data = store::has_data(&config.store_dir());
     if !NodeDir::exists(&path) {
         // The keys of user tokens, zone tokens and the default mesh's dataplane tokens.
         SigningKey::prepare(3);

@@ -4,8 +4,9 @@
 pub(crate) mod aggregate;
 pub(crate) mod gossip;
 pub(crate) mod out_of_scope;
+#[cfg(test)]
+mod peer_tests;
 pub(crate) mod peer_watch;
-pub(crate) mod raft;
 pub(crate) mod traffic;
 pub(crate) mod unmatched;
 mod zone_document;

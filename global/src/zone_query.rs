@@ -17,13 +17,13 @@ use tonic::Request;
 
 use torii_api::Problem;
 use torii_api_types::status::ReportedZone;
+use torii_cluster::dial::Dialer;
 use torii_runtime::clock;
 use torii_status_proto::status::v1::query_peer_client::QueryPeerClient;
 use torii_status_proto::status::v1::query_peer_server::QueryPeerServer;
 use torii_status_proto::status::v1::{Query, QueryResult, ZoneQuery};
 use torii_store::{Member, Store};
 
-use crate::dial::Dialer;
 use crate::status::gossip::SharedStatus;
 
 pub(crate) use connection::routes;

@@ -8,7 +8,7 @@ use torii_api_types::members::JoinTokenRequest;
 use torii_api_types::tokens::{HostJoinRequest, JoinGrant};
 use torii_client::RestClient;
 use torii_client::context::{ConnectionFlags, Context, ControlPlaneTarget, RedactedString};
-use torii_global::node_dir::ClusterMember;
+use torii_cluster::node_dir::ClusterMember;
 use torii_resource::duration::DurationArg;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::hostname;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use torii_global::members::api_types::MemberInfo;
+use torii_cluster::members::api_types::MemberInfo;
 use torii_local::{LocalDeployment, wait_until};
 
 use crate::leader::route_document;

@@ -13,7 +13,7 @@ use torii_auth::tls::{
 };
 use torii_client::RestClient;
 use torii_client::context::{ControlPlaneTarget, RedactedString};
-use torii_global::members::join::JoiningNode;
+use torii_cluster::members::join::JoiningNode;
 use torii_local::{LocalDeployment, wait_until};
 use torii_proto::torii::members::v1::MemberRequest;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;

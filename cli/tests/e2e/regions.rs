@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use torii_api_types::status::Status;
-use torii_global::config::PEER_PORT;
+use torii_cluster::peers::PEER_PORT;
 use torii_local::{LocalDeployment, wait_until};
 use torii_testing::delay_relay::DelayRelay;
 

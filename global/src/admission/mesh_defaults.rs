@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use torii_api::resources::system_change::{create, create_secret, remove};
 use torii_api::{PlannedWrite, Problem};
 use torii_auth::keys::{KeyError, SigningKey, TokenFamily};
+use torii_cluster::init::INITIAL_KEY_SERIAL;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::defaults::{
     DEFAULT_POLICY_REVISION, default_policies, is_unmodified, superseded_policies,
@@ -19,8 +20,6 @@ use torii_resource::registry::KINDS;
 use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_runtime::clock;
 use torii_store::Change;
-
-use crate::init::INITIAL_KEY_SERIAL;
 
 /// Returns the changes to commit together with a Mesh.
 ///

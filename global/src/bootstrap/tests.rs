@@ -1,6 +1,8 @@
 use std::net::IpAddr;
 
 use torii_auth::{KeyRing, TokenFamily};
+use torii_cluster::init::init_single_node;
+use torii_cluster::node_dir::NodeDir;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::defaults::default_policies;
 use torii_resource::kinds::Mesh;
@@ -8,8 +10,6 @@ use torii_resource::{ResourceKey, Revision};
 use torii_store::{Store, StoreConfig};
 
 use super::{cluster_id, run};
-use crate::init::init_single_node;
-use crate::node_dir::NodeDir;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bootstrap_commits_one_revision_with_working_keys_and_runs_once() {

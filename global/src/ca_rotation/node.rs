@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use torii_auth::local_ca;
 use torii_auth::tls::{TlsError, certificates_from_pem};
+use torii_cluster::ca_state::{
+    self, AppliedTrustBundle, CaRotation, CaRotationPhase, CurrentTrust, rotation_key,
+};
+use torii_cluster::members::Members;
+use torii_cluster::node_dir::{NodeDirError, write_file};
 use torii_runtime::Backoff;
 use torii_store::{Error, Proposal, StoreEvent};
 
 use super::plan;
-use crate::ca_state::{
-    self, AppliedTrustBundle, CaRotation, CaRotationPhase, CurrentTrust, rotation_key,
-};
-use crate::members::Members;
-use crate::node_dir::{NodeDirError, write_file};
 
 /// An error applying a rotation phase.
 #[derive(Debug, thiserror::Error)]

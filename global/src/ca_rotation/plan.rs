@@ -11,13 +11,14 @@ use torii_api::tokens::token_records::TokenRecord;
 use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_auth::tls::{Ca, TlsError, certificates_from_pem, fingerprint};
 use torii_auth::{TokenKind, TrustBundle};
+use torii_cluster::ca_state::CA_KEY;
+use torii_cluster::ca_state::{
+    self, AppliedTrustBundle, CaRotation, CaRotationPhase, rotation_key,
+};
 use torii_proto::kuma::system::v1alpha1 as system;
 use torii_resource::kinds::{Config, GlobalSecret, TRUST_BUNDLE_CONFIG};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, View};
-
-use crate::ca_state::{self, AppliedTrustBundle, CaRotation, CaRotationPhase, rotation_key};
-use crate::cluster::CA_KEY;
 
 /// Name of the GlobalSecret that holds the key of the next CA.
 const NEXT_CA_KEY: &str = "cluster-ca-key-next";
@@ -220,7 +221,7 @@ pub(super) fn complete_rotation(
 
 /// Returns a unique name for the next CA, so that the issuer of a certificate identifies its CA.
 pub(super) fn next_ca_name(now: Timestamp) -> String {
-    format!("{} {}", crate::init::CA_NAME, now.as_millisecond())
+    format!("{} {}", torii_cluster::init::CA_NAME, now.as_millisecond())
 }
 
 fn put_rotation(view: &View, rotation: &CaRotation) -> Option<Change> {

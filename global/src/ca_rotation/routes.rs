@@ -11,13 +11,13 @@ use torii_api::{AuthenticatedRequest, Problem, Routes};
 use torii_auth::TrustBundle;
 use torii_auth::rbac::Action;
 use torii_auth::tls::{Ca, TlsError};
+use torii_cluster::ca_state;
+use torii_cluster::members::Members;
 use torii_runtime::clock;
 use torii_store::{Proposal, View};
 use utoipa_axum::routes;
 
 use super::{CaRotationPhase, CaRotationRequest, CaStatus, TrustBundleAck, plan};
-use crate::ca_state;
-use crate::members::Members;
 use crate::status::gossip::SharedStatus;
 
 /// Returns the routes. The handlers need the `Members` and `SharedStatus` extensions.

@@ -8,6 +8,9 @@ use jiff::Timestamp;
 use torii_api::resources::system_change::{create, create_secret};
 use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::keys::{KeyError, SigningKey, TokenFamily};
+use torii_cluster::ca_state::CA_KEY;
+use torii_cluster::init::INITIAL_KEY_SERIAL;
+use torii_cluster::node_dir::BootstrapSecrets;
 use torii_proto::kuma::{mesh::v1alpha1 as mesh, system::v1alpha1 as system};
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_resource::kinds::{Config, GlobalSecret, Mesh};
@@ -15,9 +18,7 @@ use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, ResourceChange, View};
 
 use crate::admission;
-use crate::cluster::{CA_KEY, CLUSTER_ID, cluster_id};
-use crate::init::INITIAL_KEY_SERIAL;
-use crate::node_dir::BootstrapSecrets;
+use crate::cluster::{CLUSTER_ID, cluster_id};
 
 /// Name of the GlobalSecret that holds the admin token (control-plane-api §8.5).
 const ADMIN_TOKEN: &str = "admin-user-token";

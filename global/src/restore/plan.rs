@@ -157,7 +157,7 @@ mod tests {
     use torii_resource::kinds::GlobalSecret;
 
     use super::*;
-    use crate::cluster::CA_KEY;
+    use torii_cluster::ca_state::CA_KEY;
 
     fn resource(kind: &str, name: &str, text: &str) -> Resource {
         let data = Some(text.as_bytes().to_vec());

@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 
 use torii_api::{Problem, admin::expiry};
 use torii_api_types::status as document;
+use torii_cluster::dial::Dialer;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_resource::kinds::{Zone, ZoneDrain};
 use torii_resource::{Kind as _, ResourceKey};
@@ -24,7 +25,6 @@ use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
 use super::aggregate::{Connection, Disconnect, ReportStream, SentStatuses, StatusAggregate};
 use super::traffic::SharedTraffic;
-use crate::dial::Dialer;
 use crate::gateway_api::ZoneObjects;
 
 /// Maximum size of a status message between nodes, in bytes. One message can hold all zones of a

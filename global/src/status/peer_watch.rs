@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::FutureExt as _;
 use futures::future::{self, BoxFuture};
 
+use torii_cluster::dial::Dialer;
 use torii_store::{Member, Store};
 
 use super::gossip::SharedStatus;
-use crate::dial::Dialer;
 
 /// Keeps one status subscription per other member until the store stops.
 ///

@@ -13,13 +13,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use torii_api::traffic::{TrafficByZone, ZoneTrafficReports};
+use torii_cluster::dial::Dialer;
 use torii_runtime::{Backoff, clock};
 use torii_status_proto::traffic::v1::traffic_peer_client::TrafficPeerClient;
 use torii_status_proto::traffic::v1::traffic_peer_server::TrafficPeer;
 use torii_status_proto::traffic::v1::{ReceivedTraffic, WatchTrafficRequest, ZoneTrafficReport};
 use torii_store::Member;
-
-use crate::dial::Dialer;
 
 /// Maximum size of a zone's report, in bytes. A series takes about 200.
 pub(crate) const MAX_TRAFFIC_BYTES: usize = 32 << 20;

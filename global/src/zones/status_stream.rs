@@ -7,6 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
+use torii_cluster::peers::member_list;
 use torii_runtime::clock;
 use torii_status_proto::status::v1::{ReportAck, ZoneReport};
 use torii_store::{Store, View};
@@ -16,7 +17,6 @@ use super::registry::StreamRegistration;
 use super::report_check::ReportChecker;
 use super::session::run_until_closed;
 use super::state::KdsServerState;
-use crate::peers::member_list;
 use crate::status::aggregate::ReportStream;
 
 /// Capacity of the outgoing acknowledgment queue.

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use jiff::Timestamp;
-use torii_global::init;
-use torii_global::node_dir::{ClusterMember, is_node_name};
+use torii_cluster::init::init;
+use torii_cluster::node_dir::{ClusterMember, is_node_name};
 
 use crate::commands::initial_context;
 use crate::error::{Exit, Failure};

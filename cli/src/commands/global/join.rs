@@ -5,9 +5,9 @@ use std::path::Path;
 
 use http::Uri;
 use torii_auth::token::read_node;
+use torii_cluster::members::join::{JoiningNode, relocation_address};
+use torii_cluster::node_dir::NodeDir;
 use torii_global::config::{API_PORT, GlobalConfig};
-use torii_global::members::join::{JoiningNode, relocation_address};
-use torii_global::node_dir::NodeDir;
 use torii_runtime::clock;
 
 use crate::error::Failure;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use clap::{Args, Subcommand};
-use torii_global::members::api_types::{JoinTokenRequest, MemberList};
-use torii_global::node_dir::ClusterMember;
+use torii_cluster::members::api_types::{JoinTokenRequest, MemberList};
+use torii_cluster::node_dir::ClusterMember;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};

@@ -1,7 +1,7 @@
 //! `torii global run`.
 
 use clap::Args;
-use torii_global::GlobalAdminCredentials;
+use torii_cluster::init::GlobalAdminCredentials;
 use torii_global::config::GlobalFlags;
 
 use crate::commands::initial_context;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use torii_auth::tls::write_private;
 use torii_client::{ConnectVia, RestClient};
-use torii_global::node_dir::NodeDir;
+use torii_cluster::node_dir::NodeDir;
 
 use crate::commands::join_token::{JoinRole, JoinToken};
 use crate::error::Failure;

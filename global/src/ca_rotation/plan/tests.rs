@@ -35,9 +35,9 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(StoreConfig::single("a", dir.path()), None);
     let store = store.await.unwrap();
-    let old = Ca::generate(crate::init::CA_NAME, now()).unwrap();
+    let old = Ca::generate(torii_cluster::init::CA_NAME, now()).unwrap();
     let new = Ca::generate(&next_ca_name(now()), now()).unwrap();
-    let (old_name, new_name) = (crate::init::CA_NAME, next_ca_name(now()));
+    let (old_name, new_name) = (torii_cluster::init::CA_NAME, next_ca_name(now()));
 
     let start = start_trust_phase(&store.view(), old.certificate_pem(), &new);
     store.propose(start.clone()).await.unwrap();

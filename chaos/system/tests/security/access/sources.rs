@@ -6,7 +6,13 @@ use std::fs;
 use std::path::Path;
 
 /// Crates that define routes.
-const CRATES: [&str; 4] = ["common/api", "common/telemetry", "global", "zone"];
+const CRATES: [&str; 5] = [
+    "common/api",
+    "common/cluster",
+    "common/telemetry",
+    "global",
+    "zone",
+];
 
 /// Returns every route that is registered with a literal path, such as
 /// `path = "/torii/status"`. The per-kind routes are generated from the registry and are not

@@ -8,10 +8,10 @@ use torii_api::admin::problems::disk_problem;
 use torii_api_types::status::{
     NodeDisk, ProblemCode, RaftTiming, ReportedNode, ReportedProblem, Severity,
 };
-use torii_store::{DiskState, Membership, Store, UnreachableVoter};
+use torii_store::{DiskState, Error as StoreError, Membership, Store, UnreachableVoter};
 
 /// Returns the node's Raft settings and measurements.
-pub(crate) fn raft_timing(store: &Store) -> RaftTiming {
+pub fn raft_timing(store: &Store) -> RaftTiming {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let (timing, members) = (store.timing(), store.members());
     let members = members.borrow();
@@ -30,7 +30,7 @@ pub(crate) fn raft_timing(store: &Store) -> RaftTiming {
 }
 
 /// Converts a node's entry of [`Store::disks`].
-pub(crate) fn node_disk(disk: Option<&DiskState>) -> NodeDisk {
+pub fn node_disk(disk: Option<&DiskState>) -> NodeDisk {
     match disk {
         None => NodeDisk::Unknown,
         Some(DiskState::Healthy) => NodeDisk::Healthy,
@@ -41,7 +41,7 @@ pub(crate) fn node_disk(disk: Option<&DiskState>) -> NodeDisk {
 }
 
 /// Returns the problem of each member's disk, and an error if these disks cost the quorum.
-pub(crate) fn disk_problems(
+pub fn disk_problems(
     members: &Membership,
     disks: &BTreeMap<u64, DiskState>,
 ) -> Vec<ReportedProblem> {
@@ -69,7 +69,7 @@ pub(crate) fn disk_problems(
 
 /// Returns how many more voters may fail before writes stop. `unreachable` is the leader's view.
 /// Only a voter that is known to store entries counts.
-pub(crate) fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[UnreachableVoter]) -> usize {
+pub fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[UnreachableVoter]) -> usize {
     let voters = || nodes.iter().filter(|node| node.voter);
     let working = voters().filter(|node| {
         matches!(node.disk, NodeDisk::Healthy | NodeDisk::Low)
@@ -79,7 +79,7 @@ pub(crate) fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[Unreachab
 }
 
 /// Tries a linearizable read, and returns an error if it fails although there is a leader.
-pub(crate) async fn read_problem(store: &Store) -> Option<ReportedProblem> {
+pub async fn read_problem(store: &Store) -> Option<ReportedProblem> {
     store.members().borrow().leader?;
     // Otherwise the disk is the cause, and has its own problem.
     store.disk().borrow().can_write().then_some(())?;
@@ -96,6 +96,40 @@ pub(crate) async fn read_problem(store: &Store) -> Option<ReportedProblem> {
         ),
         ..ReportedProblem::default()
     })
+}
+
+/// Converts the leader's view of the nodes to problems. An error in `inconsistent` means that no
+/// leader responded.
+pub fn to_node_problems(
+    inconsistent: Result<Vec<String>, StoreError>,
+    unreachable: &[UnreachableVoter],
+) -> Vec<ReportedProblem> {
+    let problem = |code, subject: String, reason: String| ReportedProblem {
+        subject,
+        ..ReportedProblem::error(code, reason)
+    };
+    let inconsistent = match inconsistent {
+        Ok(nodes) => nodes,
+        Err(error) => {
+            let reason =
+                format!("no leader is reachable, so this node cannot accept writes: {error}");
+            return vec![problem(ProblemCode::NoLeader, String::new(), reason)];
+        }
+    };
+    let differing = inconsistent.iter().map(|node| {
+        let remedy =
+            "compare its data with a backup, then move its data directory aside and let the node rejoin";
+        let reason = format!("state differs from the other nodes: {remedy}");
+        problem(ProblemCode::NodeInconsistent, format!("node {node}"), reason)
+    });
+    let unreachable = unreachable.iter().map(|node| {
+        let reason = format!(
+            "is not receiving log entries: the leader cannot reach it at {}. Another failure may lose quorum",
+            node.address
+        );
+        problem(ProblemCode::NodeUnreachable, format!("node {}", node.name), reason)
+    });
+    differing.chain(unreachable).collect()
 }
 
 #[cfg(test)]

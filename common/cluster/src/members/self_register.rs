@@ -24,7 +24,7 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
 /// The leader rejected this node's membership.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NotAMember {
+pub enum NotAMember {
     /// The node was removed or was never a member.
     #[error(
         "this node was removed from its cluster: {0}. To add it again, delete its node directory, run `torii global members add`, and start the node with --join and the printed token"
@@ -46,7 +46,7 @@ pub(crate) enum NotAMember {
 /// # Errors
 /// Fails if the leader responds that this node was removed or is too old, or that another node with
 /// its name is running.
-pub(crate) async fn maintain_membership(
+pub async fn maintain_membership(
     handle: Members,
     dir: PathBuf,
     mut token: Option<String>,

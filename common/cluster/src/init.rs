@@ -20,11 +20,11 @@ use crate::node_dir::{
 };
 
 /// Lifetime of a node certificate. Nodes renew it long before it expires ([`crate::members`]).
-pub(crate) const CERTIFICATE_VALIDITY: Duration = Duration::from_secs(30 * 24 * 3600);
+pub const CERTIFICATE_VALIDITY: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Subject name of the cluster CA certificate.
-pub(crate) const CA_NAME: &str = "Torii cluster CA";
+pub const CA_NAME: &str = "Torii cluster CA";
 /// Serial number of the initial signing keys.
-pub(crate) const INITIAL_KEY_SERIAL: u64 = 1;
+pub const INITIAL_KEY_SERIAL: u64 = 1;
 
 /// Initial admin credentials, from which the caller builds a CLI context.
 #[derive(Clone)]
@@ -205,7 +205,7 @@ fn check_unique(members: &[ClusterMember]) -> Result<(), InitError> {
 }
 
 /// Returns the default SANs of a node certificate.
-pub(crate) fn node_sans(name: &str, address: IpAddr) -> Vec<String> {
+pub fn node_sans(name: &str, address: IpAddr) -> Vec<String> {
     vec![name.to_owned(), address.to_string()]
 }
 

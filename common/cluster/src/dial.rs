@@ -18,14 +18,14 @@ use torii_store::{Member, PeerTransport, sim::failpoint, tune_endpoint};
 
 /// Creates gRPC channels to other nodes. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Dialer(Arc<ClientConfig>);
+pub struct Dialer(Arc<ClientConfig>);
 
 impl Dialer {
     /// Creates a dialer that authenticates with `certificate`.
     ///
     /// # Errors
     /// Fails if the TLS configuration cannot be built.
-    pub(crate) fn new(
+    pub fn new(
         trust_store: &ReloadableTrustStore,
         certificate: &ReloadableCert,
     ) -> Result<Self, TlsError> {
@@ -34,7 +34,7 @@ impl Dialer {
     }
 
     /// Returns a channel to `member` that connects on first use.
-    pub(crate) fn channel(&self, member: &Member) -> Result<Channel, Error> {
+    pub fn channel(&self, member: &Member) -> Result<Channel, Error> {
         let address = failpoint::dial_address(&member.address);
         // The connector handles TLS because tonic's TLS support cannot reload certificates.
         let endpoint = tune_endpoint(Endpoint::from_shared(format!("http://{address}"))?);
@@ -48,7 +48,7 @@ impl Dialer {
     }
 
     /// Returns a store transport that connects through this dialer.
-    pub(crate) fn transport(&self) -> PeerTransport {
+    pub fn transport(&self) -> PeerTransport {
         let dialer = self.clone();
         PeerTransport::new(move |member| dialer.channel(member))
     }

@@ -5,15 +5,15 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use torii_api_types::status::ZoneKind;
+use torii_cluster::dial::Dialer;
+use torii_cluster::init::init;
+use torii_cluster::node_dir::{ClusterMember, NodeDir};
+use torii_cluster::peers::{members, server_tls};
 use torii_runtime::{ServeOptions, bind, serve_tls};
 use torii_status_proto::status::v1::ZoneReport;
 use torii_status_proto::status::v1::status_peer_server::StatusPeerServer;
 use torii_store::Member as Peer;
 
-use super::{members, server_tls};
-use crate::dial::Dialer;
-use crate::init::init;
-use crate::node_dir::{ClusterMember, NodeDir};
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
 

@@ -61,7 +61,7 @@ impl BootstrapSecrets {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
+    pub fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
         let text = to_yaml(self, dir)?;
         write_file(&dir.join(BOOTSTRAP_SECRETS_FILE), text.as_bytes(), true)
     }
@@ -71,7 +71,7 @@ impl BootstrapSecrets {
     ///
     /// # Errors
     /// Fails if the file cannot be deleted.
-    pub(crate) fn delete(dir: &Path) -> Result<(), NodeDirError> {
+    pub fn delete(dir: &Path) -> Result<(), NodeDirError> {
         let path = dir.join(BOOTSTRAP_SECRETS_FILE);
         let deleted = match fs::remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -88,7 +88,7 @@ impl BootstrapSecrets {
 impl ClusterFile {
     /// Updates the member list and returns whether anything changed. Ignores a list that does not
     /// include this node.
-    pub(crate) fn update_members(&mut self, members: Vec<ClusterMember>, number: u64) -> bool {
+    pub fn update_members(&mut self, members: Vec<ClusterMember>, number: u64) -> bool {
         let includes_self = members.iter().any(|member| member.name == self.name);
         if !includes_self || (self.members == members && self.number.is_some()) {
             return false;
@@ -102,7 +102,7 @@ impl ClusterFile {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
+    pub fn write(&self, dir: &Path) -> Result<(), NodeDirError> {
         write_file(
             &dir.join(CLUSTER_FILE),
             to_yaml(self, dir)?.as_bytes(),
@@ -258,7 +258,7 @@ impl NodeDir {
     ///
     /// # Errors
     /// Fails if a file cannot be written.
-    pub(crate) fn replace_certificate(
+    pub fn replace_certificate(
         path: &Path,
         certificate: &str,
         key: &str,
@@ -272,7 +272,7 @@ impl NodeDir {
     ///
     /// # Errors
     /// Fails if the certificate or key is invalid, or if they do not match.
-    pub(crate) fn certificate(&self) -> Result<ReloadableCert, TlsError> {
+    pub fn certificate(&self) -> Result<ReloadableCert, TlsError> {
         let certificate = self.certificate_pem.as_bytes();
         ReloadableCert::new(TlsIdentity::from_pem(
             certificate,
@@ -284,12 +284,12 @@ impl NodeDir {
     ///
     /// # Errors
     /// Fails if a CA certificate is invalid.
-    pub(crate) fn trust_store(&self) -> Result<ReloadableTrustStore, TlsError> {
+    pub fn trust_store(&self) -> Result<ReloadableTrustStore, TlsError> {
         ReloadableTrustStore::new(&certificates_from_pem(self.ca_pem.as_bytes())?)
     }
 
     /// Sets this node's address in the member list.
-    pub(crate) fn set_address(&mut self, address: IpAddr) {
+    pub fn set_address(&mut self, address: IpAddr) {
         let name = &self.cluster.name;
         for member in &mut self.cluster.members {
             if member.name == *name {
@@ -307,7 +307,11 @@ impl NodeDir {
     }
 }
 
-pub(crate) fn write_file(path: &Path, content: &[u8], private: bool) -> Result<(), NodeDirError> {
+/// Replaces a file atomically. Only its owner can read a `private` one.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn write_file(path: &Path, content: &[u8], private: bool) -> Result<(), NodeDirError> {
     let written = if private {
         write_private(path, content)
     } else {

@@ -1,6 +1,6 @@
 //! State of the cluster CA rotation, both replicated and as applied on this node.
 //!
-//! The `ca_rotation` module implements the phases.
+//! `global/src/ca_rotation` implements the phases.
 
 use std::sync::Arc;
 
@@ -15,36 +15,46 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::{Config, TRUST_BUNDLE_CONFIG};
 use torii_store::View;
 
+/// Name of the GlobalSecret that holds the key of the cluster CA, which signs the certificates of
+/// new nodes.
+pub const CA_KEY: &str = "cluster-ca-key";
+
 /// The replicated state of a CA rotation. Zones read the trust bundle from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CaRotation {
+pub struct CaRotation {
+    /// The current phase.
     #[serde(rename = "step")]
-    pub(crate) phase: CaRotationPhase,
+    pub phase: CaRotationPhase,
+    /// The CAs to trust in this phase.
     #[serde(flatten)]
-    pub(crate) trust_bundle: TrustBundle,
+    pub trust_bundle: TrustBundle,
 }
 
 /// The rotation state that this node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AppliedTrustBundle {
-    pub(crate) rotation: CaRotation,
-    pub(crate) digest: String,
+pub struct AppliedTrustBundle {
+    /// The replicated state.
+    pub rotation: CaRotation,
+    /// Digest of the trust bundle.
+    pub digest: String,
     /// Name of the issuing CA.
-    pub(crate) issuer: String,
+    pub issuer: String,
 }
 
 /// The CAs that this node trusts, and the rotation state that it has applied. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct CurrentTrust {
-    pub(crate) trust_store: ReloadableTrustStore,
-    pub(crate) applied: watch::Sender<Option<Arc<AppliedTrustBundle>>>,
+pub struct CurrentTrust {
+    /// Verifies the other nodes.
+    pub trust_store: ReloadableTrustStore,
+    /// `None` until the first rotation.
+    pub applied: watch::Sender<Option<Arc<AppliedTrustBundle>>>,
     /// Notified when the node's certificate is replaced.
-    pub(crate) renewed: Arc<Notify>,
+    pub renewed: Arc<Notify>,
 }
 
 impl CurrentTrust {
     /// Starts with `trust_store` and no applied rotation.
-    pub(crate) fn new(trust_store: ReloadableTrustStore) -> Self {
+    pub fn new(trust_store: ReloadableTrustStore) -> Self {
         Self {
             trust_store,
             applied: watch::Sender::new(None),
@@ -53,18 +63,19 @@ impl CurrentTrust {
     }
 
     /// Subscribes to the applied rotation state.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<AppliedTrustBundle>>> {
+    pub fn subscribe(&self) -> watch::Receiver<Option<Arc<AppliedTrustBundle>>> {
         self.applied.subscribe()
     }
 
     /// Signals that the node's certificate was replaced.
-    pub(crate) fn notify_renewed(&self) {
+    pub fn notify_renewed(&self) {
         self.renewed.notify_one();
     }
 }
 
 impl CaRotation {
-    pub(crate) fn into_applied(self) -> AppliedTrustBundle {
+    /// Adds the digest and the name of the issuing CA.
+    pub fn into_applied(self) -> AppliedTrustBundle {
         let issuer = self
             .trust_bundle
             .trusted
@@ -88,18 +99,18 @@ fn common_name(pem: &str) -> String {
 }
 
 /// Returns the key of the Config that stores the rotation state.
-pub(crate) fn rotation_key() -> ResourceKey {
+pub fn rotation_key() -> ResourceKey {
     ResourceKey::of::<Config>("", TRUST_BUNDLE_CONFIG)
 }
 
 /// Returns the rotation state in `view`, or `None` if the CA has never been rotated.
-pub(crate) fn load(view: &View) -> Option<CaRotation> {
+pub fn load(view: &View) -> Option<CaRotation> {
     let config = view.get(&rotation_key())?.decode::<Config>().ok()?;
     serde_json::from_str(&config.config).ok()
 }
 
 /// Returns a status warning while a rotation is in progress.
-pub(crate) fn rotation_warning(view: &View) -> Option<String> {
+pub fn rotation_warning(view: &View) -> Option<String> {
     let phase = load(view)?.phase;
     (phase != CaRotationPhase::Complete).then(|| {
         "a cluster CA rotation is in progress. Run `torii global ca` to see what it is waiting for, and add --rotate to continue it"
@@ -108,7 +119,7 @@ pub(crate) fn rotation_warning(view: &View) -> Option<String> {
 }
 
 /// Exports the expiry time of a CA certificate (PEM) as a metric.
-pub(crate) fn record_ca_expiry(ca_pem: &str) {
+pub fn record_ca_expiry(ca_pem: &str) {
     let credential = expiry::control_plane_ca("the cluster", ca_pem);
     expiry::record_metrics(&credential.into_iter().collect::<Vec<_>>());
 }

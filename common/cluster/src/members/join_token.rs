@@ -19,12 +19,11 @@ use super::api_types::{
     self, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
 };
 use super::{Members, key_fingerprint, plan, to_member};
-use crate::ca_state;
-use crate::cluster::CA_KEY;
+use crate::ca_state::{self, CA_KEY};
 use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
 use crate::peers::{member_list, peer_address};
-use crate::status::raft::raft_timing;
+use crate::status::raft_timing;
 
 impl Members {
     /// Lists all members with their current replication progress.
@@ -180,7 +179,7 @@ impl Members {
     }
 
     /// Returns the certificate (PEM) of the issuing CA in `view`.
-    pub(crate) fn issuing_ca_pem(&self, view: &View) -> String {
+    pub fn issuing_ca_pem(&self, view: &View) -> String {
         let rotation = ca_state::load(view);
         let first = rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
         first.unwrap_or_else(|| self.node_dir.ca_pem.clone())

@@ -7,7 +7,7 @@
 
 pub mod api_types;
 mod certificate;
-pub(crate) mod credentials;
+mod credentials;
 pub mod join;
 mod join_token;
 mod leader;
@@ -35,13 +35,13 @@ use crate::node_dir::NodeDir;
 
 use self::peer_authz::{PeerAuthorizer, PeerCaller};
 
-pub(crate) use self::certificate::renew_periodically as renew_certificate;
-pub(crate) use self::routes::routes;
-pub(crate) use self::self_register::maintain_membership;
+pub use self::certificate::renew_periodically as renew_certificate;
+pub use self::routes::routes;
+pub use self::self_register::{NotAMember, maintain_membership};
 
 /// Handle for membership operations and RPCs. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Members {
+pub struct Members {
     store: Store,
     dialer: Dialer,
     keys: TokenKeys,
@@ -59,7 +59,7 @@ pub(crate) struct Members {
 
 impl Members {
     /// Creates the handle for the node that `node_dir` describes.
-    pub(crate) fn new(
+    pub fn new(
         store: Store,
         keys: TokenKeys,
         node_dir: &NodeDir,
@@ -81,28 +81,28 @@ impl Members {
     }
 
     /// Adds DNS names and IP addresses to the SANs of this node's certificate.
-    pub(crate) fn with_extra_sans(mut self, extra_sans: &[String]) -> Self {
+    pub fn with_extra_sans(mut self, extra_sans: &[String]) -> Self {
         self.extra_sans = extra_sans.into();
         self
     }
 
     /// Returns the replicated store.
-    pub(crate) fn store(&self) -> &Store {
+    pub fn store(&self) -> &Store {
         &self.store
     }
 
     /// Returns the CAs that this node trusts.
-    pub(crate) fn trust(&self) -> &CurrentTrust {
+    pub fn trust(&self) -> &CurrentTrust {
         &self.trust
     }
 
     /// Returns the name of this node.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.node_dir.cluster.name
     }
 
     /// Returns the names of all members.
-    pub(crate) fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         self.membership()
             .nodes
             .into_iter()
@@ -111,12 +111,12 @@ impl Members {
     }
 
     /// Returns the name of the CA that issued this node's certificate.
-    pub(crate) fn issuer(&self) -> String {
+    pub fn issuer(&self) -> String {
         self.certificate.info().issuer.clone()
     }
 
     /// Returns the cluster's trust bundle (PEM).
-    pub(crate) fn trust_bundle_pem(&self) -> String {
+    pub fn trust_bundle_pem(&self) -> String {
         let rotation = ca_state::load(&self.store.view());
         rotation.map_or_else(
             || self.node_dir.ca_pem.clone(),

@@ -23,7 +23,7 @@ use super::rpc::{MemberRequest, MemberResponse};
 use crate::node_dir::is_node_name;
 
 /// Returns the membership routes.
-pub(crate) fn routes() -> Routes {
+pub fn routes() -> Routes {
     Routes::new()
         .route(Action::ReadStatus, || routes!(list))
         .route(Action::ManageMembers, || routes!(issue_join_token))

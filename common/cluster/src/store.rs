@@ -3,32 +3,28 @@
 //! Unusable data is quarantined. The node then starts empty with a new ID, and the leader adds it
 //! again (`members::self_register`).
 
+use std::path::{Path, PathBuf};
+
 use futures::FutureExt as _;
 
-use torii_store::{Error, Member, OpenError, Store, StoreConfig, disk::quarantine};
+use torii_store::{Error, Member, OpenError, RaftTimeouts, Store, StoreConfig, disk::quarantine};
 
-use crate::config::GlobalConfig;
 use crate::dial::Dialer;
 use crate::node_dir::NodeDir;
 use crate::peers::{self, peer_address};
 
 /// Returns whether the node's store has a Raft log.
-pub(crate) fn has_data(config: &GlobalConfig) -> bool {
-    config.store_dir().join("log").exists()
+pub fn has_data(store_dir: &Path) -> bool {
+    store_dir.join("log").exists()
 }
 
-/// Opens the store of the node that `node_dir` describes. The store reaches its peers through
-/// `dialer`.
+/// Opens a node's store, which reaches its peers through `dialer`.
 ///
 /// # Errors
 /// See [`Store::open`]. Corrupt data is an error only if there is no peer to recover from.
-pub(crate) async fn open(
-    config: &GlobalConfig,
-    node_dir: &NodeDir,
-    dialer: &Dialer,
-) -> Result<Store, OpenError> {
-    let has_data = has_data(config);
-    let (config, data) = (store_config(config, node_dir), config.store_dir());
+pub async fn open(config: StoreConfig, dialer: &Dialer) -> Result<Store, OpenError> {
+    let has_data = has_data(&config.data_dir);
+    let data = config.data_dir.clone();
     let transport = dialer.transport();
     // A member always has a store directory, even if it is empty.
     let dir_exists = data.exists();
@@ -52,11 +48,11 @@ pub(crate) async fn open(
 
 /// Stops the store. If its data turned out to be older than what the node acknowledged to its
 /// peers, quarantines the data so that the next start is empty.
-pub(crate) async fn close(store: &Store, config: &GlobalConfig, node_dir: &NodeDir) {
+pub async fn close(store: &Store, config: &StoreConfig) {
     let stopped = store.stopped().now_or_never().flatten();
     store.shutdown().await;
     if let Some(Error::Outdated(_)) = stopped
-        && let Err(error) = quarantine::quarantine_data(&store_config(config, node_dir))
+        && let Err(error) = quarantine::quarantine_data(config)
     {
         tracing::error!(%error, "failed to quarantine store data");
     }
@@ -67,7 +63,8 @@ fn is_unrecoverable(error: &OpenError) -> bool {
     matches!(error, OpenError::Corrupt { .. })
 }
 
-fn store_config(config: &GlobalConfig, node_dir: &NodeDir) -> StoreConfig {
+/// Returns the store configuration of the node that `node_dir` describes.
+pub fn config(node_dir: &NodeDir, store_dir: PathBuf, timeouts: RaftTimeouts) -> StoreConfig {
     let cluster = &node_dir.cluster;
     let address = node_dir
         .local_member()
@@ -85,13 +82,12 @@ fn store_config(config: &GlobalConfig, node_dir: &NodeDir) -> StoreConfig {
         _ => peers::members(node_dir),
     };
     let keys = node_dir.store_keys.clone();
-    let mut store = StoreConfig::replicated(&local, members, config.store_dir(), keys);
+    let mut store = StoreConfig::replicated(&local, members, store_dir, keys);
     store.join = join;
     store.is_user_kind = torii_resource::registry::is_user_kind;
     store.history_share = torii_resource::tenancy::history_share;
-    store.timeouts = config.raft_timeouts;
+    store.timeouts = timeouts;
     // A request must be able to outlast an election.
     store.request_timeout = store.request_timeout.max(store.timeouts.election() * 3);
-    config.history.apply(&mut store);
     store
 }

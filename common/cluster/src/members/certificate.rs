@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use torii_api::admin::expiry;
 use torii_auth::tls::{CertificateInfo, CertificateRequest, TlsError, TlsIdentity};
 use torii_runtime::{Backoff, clock};
 use torii_store::Proposal;
@@ -18,7 +19,6 @@ use super::rpc::{MemberRequest, MemberResponse, MembershipError, not_a_member};
 use super::{Members, credentials};
 use crate::init::CERTIFICATE_VALIDITY;
 use crate::members::peer_authz::PeerCaller;
-use crate::metrics;
 use crate::node_dir::{NodeDir, NodeDirError};
 
 /// How far a certificate's lifetime may exceed the standard one before it is renewed early. Older
@@ -106,14 +106,14 @@ fn next_sans(info: &CertificateInfo, sans: NodeSans<'_>) -> Vec<String> {
 }
 
 /// Renews the node's certificate whenever it is due. Never returns.
-pub(crate) async fn renew_periodically(members: Members, dir: PathBuf) {
+pub async fn renew_periodically(members: Members, dir: PathBuf) {
     let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
     let mut applied = members.trust.subscribe();
     loop {
         let issuer = applied.borrow_and_update().clone();
         let issuer = issuer.as_ref().map(|applied| applied.issuer.as_str());
         let info = members.certificate.info();
-        metrics::set_certificate_expiry(&info);
+        metrics::gauge!(expiry::METRIC, "kind" => "node certificate").set(info.not_after as f64);
         let due = renew_at(&info, members.sans(), issuer, clock::now());
         if let Ok(remaining) = Duration::try_from(due.duration_since(clock::now()))
             && !remaining.is_zero()
@@ -172,7 +172,7 @@ impl Members {
     ///
     /// The node key is reused because peers identify the node by it. A later regular renewal
     /// replaces the key.
-    pub(crate) fn reissue_if_invalid(&self, dir: &Path) {
+    pub fn reissue_if_invalid(&self, dir: &Path) {
         let info = self.certificate.info();
         if is_valid_at(&info, clock::now()) {
             return;
@@ -252,8 +252,8 @@ mod tests {
     use torii_store::{Store, StoreConfig};
 
     use super::*;
+    use crate::ca_state::CA_KEY;
     use crate::ca_state::CurrentTrust;
-    use crate::cluster::CA_KEY;
     use crate::dial::Dialer;
     use crate::init::{init, init_single_node};
     use crate::node_dir::ClusterMember;

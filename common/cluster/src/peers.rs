@@ -9,11 +9,13 @@ use rustls::ServerConfig;
 use torii_auth::tls::{self, ClientAuth, ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_store::{Member, Membership, node_id};
 
-use crate::config::PEER_PORT;
 use crate::node_dir::{self, NodeDir};
 
+/// Port for Raft and the other peer services.
+pub const PEER_PORT: u16 = 5686;
+
 /// Returns the members in the node directory as store peers.
-pub(crate) fn members(dir: &NodeDir) -> Vec<Member> {
+pub fn members(dir: &NodeDir) -> Vec<Member> {
     dir.cluster
         .members
         .iter()
@@ -22,18 +24,18 @@ pub(crate) fn members(dir: &NodeDir) -> Vec<Member> {
 }
 
 /// Returns the peer port address of the node at `address`.
-pub(crate) fn peer_address(address: IpAddr) -> String {
+pub fn peer_address(address: IpAddr) -> String {
     SocketAddr::new(address, PEER_PORT).to_string()
 }
 
 /// Returns the node's Raft ID, which it keeps until it loses its data.
-pub(crate) fn raft_id(dir: &NodeDir) -> u64 {
+pub fn raft_id(dir: &NodeDir) -> u64 {
     let cluster = &dir.cluster;
     cluster.number.unwrap_or_else(|| node_id(&cluster.name))
 }
 
 /// Converts a membership to the member list of a node directory, sorted by name.
-pub(crate) fn member_list(membership: &Membership) -> Vec<node_dir::ClusterMember> {
+pub fn member_list(membership: &Membership) -> Vec<node_dir::ClusterMember> {
     let mut members = BTreeMap::new();
     // A name can briefly belong to two node IDs. The voter takes precedence.
     let (voters, learners): (Vec<_>, Vec<_>) = membership.nodes.iter().partition(|node| node.voter);
@@ -50,7 +52,7 @@ pub(crate) fn member_list(membership: &Membership) -> Vec<node_dir::ClusterMembe
 
 /// Returns the TLS configuration of the peer port, which requires a client certificate from the
 /// cluster CA. `PeerAuthorizer` checks the caller's identity.
-pub(crate) fn server_tls(
+pub fn server_tls(
     trust_store: &ReloadableTrustStore,
     certificate: &ReloadableCert,
 ) -> Result<Arc<ServerConfig>, TlsError> {
@@ -58,9 +60,6 @@ pub(crate) fn server_tls(
 }
 
 /// Returns the TLS configuration of the REST and KDS ports.
-pub(crate) fn public_tls(certificate: &ReloadableCert) -> Result<Arc<ServerConfig>, TlsError> {
+pub fn public_tls(certificate: &ReloadableCert) -> Result<Arc<ServerConfig>, TlsError> {
     tls::reloadable_server_config(certificate.clone(), ClientAuth::None)
 }
-
-#[cfg(test)]
-mod tests;
