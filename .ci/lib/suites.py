@@ -331,7 +331,7 @@ SUITES = [
         # The short form has longer lifetimes for a slow host, fewer of them, and no release build.
         "env ${SHORT:+TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3} "
         f'{TEST} e2e docs::install::unattended:: -- --ignored --nocapture && {{ [ -n "$SHORT" ] || make bench-unattended; }}',
-        inputs="zone/agent common/auth zone/src/pki* zone/src/failover* zone/src/proxies/token* global/src/ca_* "
+        inputs="zone/agent common/auth zone/src/pki* zone/src/start* zone/src/proxies/token* global/src/ca_* "
         "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-standby.md",
         seconds=360,
         needs=("root", "nftables", "curl"),
@@ -379,7 +379,7 @@ SUITES = [
         "zones",
         "zones global",
         "several zones, and Gateways of the global control plane",
-        "global/src/gateway_api* zone/src/failover* docs/install/kubernetes.md docs/tutorials/gateway-api-multi-cluster.md",
+        "global/src/gateway_api* zone/src/start* docs/install/kubernetes.md docs/tutorials/gateway-api-multi-cluster.md",
         lane="",
     ),
     scenarios("volumes", "install volumes", "installation, and the loss of volumes", "common/cluster"),

@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use http::Uri;
 use serde::Deserialize;
 
 use torii_audit::AuditConfig;
@@ -89,10 +88,6 @@ pub struct ZoneFlags {
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// REST address of this zone's other control plane, such as https://10.1.0.11:5682. One of the
-    /// two leads, and the other is its standby
-    #[arg(long, env = "TORII_ZONE_PEER", value_name = "URL")]
-    pub peer: Option<String>,
     /// File that receives audit events as JSON lines, or `-` for standard output [default:
     /// `audit.log` in the data directory]
     #[arg(long, env = "TORII_ZONE_AUDIT_LOG", value_name = "FILE")]
@@ -242,8 +237,6 @@ pub struct ZoneConfig {
     pub wait_for_token_file: bool,
     /// Data directory.
     pub data_dir: PathBuf,
-    /// REST address of the zone's other control plane.
-    pub peer: Option<Uri>,
     /// Destination of audit events.
     pub audit: AuditConfig,
     /// IP address of the data plane and REST listeners.
@@ -341,11 +334,6 @@ pub enum ZoneConfigError {
     /// The zone token would be sent over the network unencrypted.
     #[error("invalid global address {0:?}: the zone token would be sent unencrypted. Use grpcs://")]
     PlaintextGlobalAddress(String),
-    /// The peer's address is malformed.
-    #[error(
-        "invalid --peer {0:?}: must be https://HOST:PORT, the REST address of the zone's other host"
-    )]
-    InvalidPeer(String),
     /// A VIP CIDR is invalid.
     #[error("invalid --vip-cidr: {0}")]
     InvalidVipCidr(#[from] VipCidrError),
@@ -423,7 +411,6 @@ impl ZoneFlags {
                 .wait_for_token_file
                 .or(file.wait_for_token_file)
                 .unwrap_or(false),
-            peer: self.peer.or(file.peer).map(parse_peer).transpose()?,
             audit: AuditConfig::new(
                 &data_dir,
                 self.audit_log.or(file.audit_log),
@@ -491,12 +478,6 @@ pub fn is_zone_name(name: &str) -> bool {
         && name.bytes().all(is_allowed)
         && !name.starts_with('-')
         && !name.ends_with('-')
-}
-
-fn parse_peer(url: String) -> Result<Uri, ZoneConfigError> {
-    let parsed = url.parse::<Uri>().ok();
-    let parsed = parsed.filter(|uri| uri.scheme_str() == Some("https") && uri.port().is_some());
-    parsed.ok_or(ZoneConfigError::InvalidPeer(url))
 }
 
 fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {

@@ -15,7 +15,6 @@ mod kuma_admin;
 mod liveness;
 mod query;
 mod query_stream;
-mod standby_fallback;
 mod status_stream;
 mod token_renewal;
 mod traffic_stream;
@@ -26,7 +25,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -46,7 +44,6 @@ use torii_store::{Error, Store};
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::config::{GlobalAddress, ZoneConfig};
 use crate::engine;
-use crate::failover::replication::ReplicationTracker;
 use crate::metrics;
 use crate::problem::problem;
 use crate::proxies::attestation::AttestationTokens;
@@ -55,7 +52,6 @@ use crate::proxies::rejections::RejectedProxies;
 use crate::storage::replica;
 use ingest::PendingFenceState;
 use liveness::{Liveness, SilenceLimits};
-use standby_fallback::FailedAttempts;
 
 pub(crate) use ingest::{accept_global, plan_upsert};
 
@@ -86,29 +82,8 @@ pub(crate) struct KdsClientStatus {
     pub(crate) rejected: BTreeMap<KindName, String>,
     /// Why the last zone-to-global stream ended. Cleared when a new one opens.
     pub(crate) upload_error: String,
-    /// Time of the last sync, if the zone is running from the standby snapshot.
-    pub(crate) standby_since: Option<Timestamp>,
-    /// Address of the zone's peer, if that is not a working standby.
-    pub(crate) missing_standby: Option<String>,
     /// Whether the zone replaces a Kuma zone, and does not have that zone's resources yet.
     pub(crate) awaits_import: bool,
-}
-
-/// Why a connection to the global ended or could not be established.
-#[derive(Debug)]
-struct Disconnected {
-    reason: String,
-    /// Whether the global rejected the zone because another process has its name.
-    name_conflict: bool,
-}
-
-impl From<String> for Disconnected {
-    fn from(reason: String) -> Self {
-        Self {
-            reason,
-            name_conflict: false,
-        }
-    }
 }
 
 impl KdsClientStatus {
@@ -133,19 +108,6 @@ impl KdsClientStatus {
     /// Returns the problems with syncing in either direction.
     pub(crate) fn problems(&self, zone: &str) -> impl Iterator<Item = Problem> {
         let zone = ResourceKey::of::<kinds::Zone>("", zone);
-        let standby_since = self.standby_since.map(|since| {
-            let reason = format!(
-                "serving the previous control plane's state as of {since:.0} until the zone connects to the global control plane"
-            );
-            problem(ProblemCode::StandbyState, &zone, Severity::Warning, "", reason)
-        });
-        let missing_standby = self.missing_standby.as_ref().map(|peer| {
-            let reason = format!(
-                "the peer at {} is not a standby that has the zone's state, so it cannot take over safely: start it, or see its log",
-                peer.trim_end_matches('/')
-            );
-            problem(ProblemCode::StandbyMissing, &zone, Severity::Warning, "", reason)
-        });
         let awaits_import = self.awaits_import.then(|| {
             let reason = format!(
                 "the zone serves no proxies and sends nothing to other zones until it has the resources of the Kuma zone: run `torii migrate take-over {0} -f FILE --context {0}`",
@@ -185,11 +147,7 @@ impl KdsClientStatus {
                 reason,
             )
         });
-        let zone = standby_since
-            .into_iter()
-            .chain(missing_standby)
-            .chain(awaits_import)
-            .chain(upload_error);
+        let zone = awaits_import.into_iter().chain(upload_error);
         zone.chain(conflicts).chain(rejected)
     }
 }
@@ -219,8 +177,6 @@ pub(crate) struct KdsClient {
     pub(crate) reconnect: Arc<Notify>,
     /// Tracks the transaction that is being persisted. There is at most one.
     pub(crate) persist_tasks: TaskTracker,
-    /// Tracks which of the zone's writes the global has stored.
-    pub(crate) replication: ReplicationTracker,
     /// Sync progress that has not been persisted yet.
     pub(crate) pending_fence: Arc<PendingFenceState>,
 }
@@ -244,13 +200,12 @@ impl KdsClient {
 
     async fn reconnect_loop(&self, stop: CancellationToken) {
         let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
-        let mut failures = FailedAttempts::new();
         let mut limits = SilenceLimits::default();
         for attempt in 0.. {
             let Some(address) = &global_nodes::pick(&self.config, attempt).await else {
                 return;
             };
-            let disconnect = tokio::select! {
+            let error = tokio::select! {
                 () = stop.cancelled() => return,
                 disconnect = self.run_connection(address, &mut limits) => disconnect,
                 () = self.reconnect.notified() => {
@@ -259,7 +214,6 @@ impl KdsClient {
                     continue;
                 }
             };
-            let error = disconnect.reason;
             let changed = error != self.status.borrow().error;
             if changed {
                 tracing::warn!(global = %address, %error, "not connected to the global control plane; serving cached configuration");
@@ -269,27 +223,21 @@ impl KdsClient {
             if self.set_disconnected(Some(error)) {
                 backoff.reset();
             }
-            failures.record(disconnect.name_conflict && self.config.peer.is_none());
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = backoff.wait() => {}
-                () = failures.wait_for_fallback(self.config.globals.len()) => self.restore_standby_snapshot().await,
                 () = self.reconnect.notified() => backoff.reset(),
             }
         }
     }
 
     /// Runs one connection and returns why it ended.
-    async fn run_connection(
-        &self,
-        address: &GlobalAddress,
-        limits: &mut SilenceLimits,
-    ) -> Disconnected {
+    async fn run_connection(&self, address: &GlobalAddress, limits: &mut SilenceLimits) -> String {
         let (liveness, trust_bundle) = (Liveness::default(), self.trust_bundle());
         let channel = connect::open_channel(&self.config, &trust_bundle, address, &liveness);
         let channel = match channel.await {
             Ok(channel) => channel,
-            Err(error) => return error.to_string().into(),
+            Err(error) => return error.to_string(),
         };
         let upload = async {
             // Sync from the global first. A zone that lost its disk would otherwise report no
@@ -327,7 +275,7 @@ impl KdsClient {
         };
         tokio::select! {
             disconnect = global_to_zone::run(self, address, channel.clone()) => disconnect,
-            reason = silent => reason.into(),
+            reason = silent => reason,
             never = upload => match never {},
             never = reporting => match never {},
             never = reporting_traffic => match never {},
@@ -354,16 +302,6 @@ impl KdsClient {
         // Cannot fail, because `self` holds the sender.
         let _ = status
             .wait_for(|status| !status.connected_to.is_empty())
-            .await;
-    }
-
-    /// Waits until the zone has configuration to serve, from the initial sync or the standby
-    /// snapshot.
-    pub(crate) async fn wait_until_serving(&self) {
-        let mut status = self.status.subscribe();
-        // Cannot fail, because `self` holds the sender.
-        let _ = status
-            .wait_for(|status| !status.connected_to.is_empty() || status.standby_since.is_some())
             .await;
     }
 

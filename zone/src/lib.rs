@@ -9,7 +9,6 @@ mod api;
 pub mod config;
 mod cross_zone;
 mod engine;
-mod failover;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod gateway_api;
@@ -33,5 +32,5 @@ pub use cross_zone::vip_cidr::ZoneVipCidrError;
 pub use metrics::describe as describe_metrics;
 pub use pki::identity::{IdentityError, ZoneAdminCredentials};
 pub use proxies::bootstrap::AgentRedirection;
-pub use start::{KUMA_IMPORT_SECRET, ZoneExit, ZoneStartError, run};
+pub use start::{KUMA_IMPORT_SECRET, ZoneStartError, run};
 pub use storage::local_state::LocalStateError;

@@ -279,7 +279,7 @@ impl RolloutRunner {
         })
     }
 
-    /// Stores a verdict as a resource. Unlike metadata, that makes a revision, which a standby follows.
+    /// Stores a verdict as a resource. Unlike metadata, that makes a revision, which watchers see.
     async fn store_verdict(&self, status: RolloutZoneStatus) {
         let (name, attempt) = (status.rollout.clone(), status.attempt);
         let verdict = ZoneVerdict(status);

@@ -2,7 +2,7 @@
 
 mod issuers;
 mod kuma_import;
-mod takeover;
+mod stream_gates;
 mod token_file;
 
 use std::sync::Arc;
@@ -55,8 +55,6 @@ use crate::engine::Engine;
 use crate::engine::last_known_good::{self, LastKnownGood};
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
-use crate::failover::data_dir::STORE_DIR;
-use crate::failover::replication::ReplicationTracker;
 use crate::gateway_api::GatewayApiStatus;
 use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker, LrsService};
 use crate::health::hds::HdsService;
@@ -86,8 +84,7 @@ use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
 use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
 pub use kuma_import::KUMA_IMPORT_SECRET;
-pub use takeover::ZoneExit;
-use takeover::{Leader, refuse_until_ready};
+use stream_gates::refuse_until_ready;
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -116,19 +113,6 @@ pub enum ZoneStartError {
     /// Zone-only state could not be restored.
     #[error(transparent)]
     LocalState(#[from] LocalStateError),
-    /// A zone with a peer lacks a file that both must share.
-    #[error(
-        "{0} not found: both hosts of a zone need the same keys. Copy ca.crt, ca.key, tunnel.pem and own.backup from the other host's data directory. To create a new zone, start it once without --peer"
-    )]
-    MissingIdentity(std::path::PathBuf),
-    /// A standby has the token of another zone.
-    #[error(
-        "the token in {0} is for the zone {1}: correct --name, or copy the token from the other host"
-    )]
-    ForeignToken(std::path::PathBuf, String),
-    /// The data directory could not be prepared for a takeover.
-    #[error("failed to discard the previous state in the data directory: {0}")]
-    Takeover(std::io::Error),
     /// The VIP CIDRs could not be applied.
     #[error(transparent)]
     VipCidr(#[from] ZoneVipCidrError),
@@ -138,7 +122,7 @@ pub enum ZoneStartError {
 }
 
 /// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
-/// credentials if they are still current. A zone with a peer first waits until it is the leader.
+/// credentials if they are still current.
 ///
 /// # Errors
 /// Fails if the zone cannot start. A component that fails later stops the process through
@@ -147,7 +131,7 @@ pub async fn run(
     config: ZoneConfig,
     shutdown: Shutdown,
     on_credentials: impl FnOnce(&ZoneAdminCredentials),
-) -> Result<ZoneExit, ZoneStartError> {
+) -> Result<(), ZoneStartError> {
     fd_limit::raise_limit();
     core_dumps::disable();
     let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
@@ -162,13 +146,10 @@ pub async fn run(
     // The engine sets this gauge only when the problems change.
     metrics::set_unhealthy_endpoints(0);
 
-    let Some(leader) = Leader::elect(&config, &telemetry, &shutdown).await? else {
-        return Ok(ZoneExit::Stopped);
-    };
     // Bind first, so that a port conflict is reported before anything else happens.
     let ports = ZonePorts::bind(&config).await?;
     let identity = identity::load_identity(&config, clock::now())?;
-    let store_dir = config.data_dir.join(STORE_DIR);
+    let store_dir = config.data_dir.join("store");
     // On first start there is no cached configuration to serve, so fail fast on a bad token file.
     if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
         if config.wait_for_token_file {
@@ -193,7 +174,7 @@ pub async fn run(
     {
         let checked = tokio::select! {
             checked = token_file::check(path, config.wait_for_token_file) => checked.err().map(Err),
-            _ = shutdown.stopping() => Some(Ok(ZoneExit::Stopped)),
+            _ = shutdown.stopping() => Some(Ok(())),
         };
         if let Some(exit) = checked {
             store.shutdown().await;
@@ -201,7 +182,6 @@ pub async fn run(
         }
     }
     let restored = local_state::restore(&store, &config.data_dir).await?;
-    let replication = leader.restore(&store).await;
     let networks = HostInfo::detect_networks();
     if let Err(error) = vip_cidr::apply(&config, &store, &networks, restored, clock::now()).await {
         store.shutdown().await;
@@ -223,14 +203,7 @@ pub async fn run(
         CertificateRole::Kuma.spawn_reload(&tasks, files);
     }
     let readiness = Readiness::new();
-    let components = Components::new(
-        &config,
-        &identity,
-        store.clone(),
-        replication,
-        &tasks,
-        &readiness,
-    );
+    let components = Components::new(&config, &identity, store.clone(), &tasks, &readiness);
     tasks.spawn_loop(
         "metrics maintenance",
         telemetry.clone().drain_histograms(shutdown.token()),
@@ -242,8 +215,7 @@ pub async fn run(
         "certificate expiry",
         expiry::watch_certificates(store.clone(), expiry_tx),
     );
-    let route_state =
-        components.route_state(&identity, certificates, api_certificate.clone(), &shutdown);
+    let route_state = components.route_state(&identity, certificates, api_certificate.clone());
     let evaluator = StatusEvaluator::new(Arc::<ZoneRouteState>::clone(&route_state));
     let planner = torii_api::Planner::new(route_state.queries.planner.clone());
     let zone_routes = || {
@@ -264,9 +236,9 @@ pub async fn run(
     let rollouts = run_reconciler(store.clone(), rollouts, components.reconcile_status.clone());
     let kds_client = components.kds_client.clone();
     tasks.spawn_loop("reconciler rollouts", async move {
-        // A zone that has taken over has its rollouts before the resources that they change.
+        // A zone that lost its store has its rollouts before the resources that they change.
         if !replica::has_synced(&kds_client.store.view()) {
-            kds_client.wait_until_serving().await;
+            kds_client.wait_until_connected().await;
         }
         rollouts.await;
     });
@@ -301,14 +273,14 @@ pub async fn run(
 
     tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
     tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");
-    let exit = leader.run(&components.kds_client, route_state).await;
+    shutdown.stopping().await;
     // Stop streams and requests before the store that they use.
     tasks.join(SHUTDOWN_TIMEOUT).await;
     components.audit_log.close().await;
     // Save what the last requests wrote.
     local_state::save(&store.view(), &config.data_dir);
     store.shutdown().await;
-    Ok(exit)
+    Ok(())
 }
 
 /// The shared components from which the zone's routes and services are built.
@@ -330,7 +302,6 @@ impl Components {
         config: &Arc<ZoneConfig>,
         identity: &ZoneIdentity,
         store: Store,
-        replication: ReplicationTracker,
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
@@ -439,7 +410,6 @@ impl Components {
         };
         tasks.spawn_loop("DNS checks", dns.run());
         let kds_status = KdsClientStatus {
-            standby_since: replica::inherited_since(&store.view()),
             awaits_import: config.kuma_certificate.is_some(),
             ..KdsClientStatus::default()
         };
@@ -469,7 +439,6 @@ impl Components {
             channel: watch::Sender::default(),
             reconnect: Arc::new(Notify::new()),
             persist_tasks: TaskTracker::new(),
-            replication,
             pending_fence: Arc::default(),
         };
         let keys = TokenKeys::new(&store);
@@ -516,7 +485,6 @@ impl Components {
         identity: &ZoneIdentity,
         certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
         api_certificate: Option<Arc<CertificateFiles>>,
-        shutdown: &Shutdown,
     ) -> Arc<ZoneRouteState> {
         let kds_client = self.kds_client.clone();
         let ca_expiry = expiry::control_plane_ca("the zone", &identity.ca_pem);
@@ -535,9 +503,6 @@ impl Components {
             certificates,
             api_certificate,
             kuma_certificate: identity.kuma_certificate.clone(),
-            replication: kds_client.replication,
-            instance: kds_client.server_info.instance_id.clone(),
-            shutdown: shutdown.clone(),
         })
     }
 
@@ -557,7 +522,6 @@ impl Components {
         .with_audit_log(self.audit_log.clone())
         .with_stop(shutdown.token())
         .with_traffic(kds_client.traffic.reports.clone())
-        .with_replication_barrier(Arc::new(kds_client.replication.clone()))
     }
 
     /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and the agents' streams.
@@ -589,11 +553,11 @@ impl Components {
         };
         admission.start_grace_periods();
         if may_lack_state {
-            // Also start grace periods for registrations recovered from the global or the standby
-            // snapshot, or imported from Kuma.
+            // Also start grace periods for registrations recovered from the global, or imported
+            // from Kuma.
             let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
             tokio::spawn(async move {
-                kds_client.wait_until_serving().await;
+                kds_client.wait_until_connected().await;
                 kds_client.wait_for_import().await;
                 admission.start_grace_periods();
             });

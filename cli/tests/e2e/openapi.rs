@@ -31,8 +31,6 @@ const DISRUPTIVE_ON_GLOBAL: [&str; 4] = [
 ];
 /// Makes the zone reconnect, so it must not run while the global control plane queries the zone.
 const ACCEPT_GLOBAL: &str = "acceptGlobal";
-/// Shuts the zone down, so it gets only one request.
-const HAND_OVER: &str = "handOver";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
 /// itself, and the deployment has no zone ingress, zone egress, OIDC provider or closed requests. Only a new host can
@@ -95,7 +93,7 @@ async fn control_planes_conform_to_their_documents() {
         "--exclude-operation-id-regex",
     );
     let disruptive = DISRUPTIVE_ON_GLOBAL.join("|");
-    let zone_last = format!("{}|{ACCEPT_GLOBAL}|{HAND_OVER}", DISRUPTIVE_ON_GLOBAL[0]);
+    let zone_last = format!("{}|{ACCEPT_GLOBAL}", DISRUPTIVE_ON_GLOBAL[0]);
     let passed = tokio::join!(
         zone.run(except, &zone_last, &phases),
         global.run(except, &disruptive, &phases),
@@ -104,7 +102,6 @@ async fn control_planes_conform_to_their_documents() {
     passed.push(zone.run(only, DISRUPTIVE_ON_GLOBAL[0], &phases).await);
     deployment.check().await.unwrap();
     passed.push(zone.run(only, ACCEPT_GLOBAL, &phases).await);
-    passed.push(zone.run(only, HAND_OVER, "examples").await);
     for operations in DISRUPTIVE_ON_GLOBAL {
         passed.push(global.run(only, operations, &phases).await);
     }

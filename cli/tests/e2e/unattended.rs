@@ -6,7 +6,6 @@ mod mesh_ca;
 mod overload;
 mod reload;
 mod saved_config;
-mod standby;
 mod token_renewal;
 
 use torii_local::{LocalDeployment, wait_until};

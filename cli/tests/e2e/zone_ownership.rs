@@ -36,19 +36,6 @@ async fn wait_for_output(
     .await;
 }
 
-/// Waits until the output of `command` no longer contains `unexpected`.
-async fn wait_for_absence(
-    deployment: &LocalDeployment,
-    zone: Option<&str>,
-    command: &[&str],
-    unexpected: &str,
-) {
-    wait_for_match(deployment, zone, command, |output| {
-        !output.contains(unexpected)
-    })
-    .await;
-}
-
 async fn wait_for_match(
     deployment: &LocalDeployment,
     zone: Option<&str>,
@@ -143,93 +130,6 @@ async fn zone_keeps_its_secrets_after_store_loss() {
     let keys = deployment.torii_in("east", &["get", "secrets"], "").await;
     let keys = keys.unwrap();
     assert!(keys.contains(KEY), "{keys}");
-    deployment.stop().await;
-}
-
-/// Regression test: a standby had only the CA and keys, so it could serve nothing until it reached
-/// the global control plane.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs curl"]
-async fn zone_without_store_or_global_starts_from_standby_snapshot() {
-    const GATEWAY: &str = "type: MeshGateway
-mesh: default
-name: old
-selectors: [{match: {kuma.io/service: edge}}]
-conf: {listeners: [{port: 9999, protocol: HTTP}]}
-";
-    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
-        .await
-        .unwrap();
-    let (dir, layout) = (deployment.layout().data_dir("east"), deployment.layout());
-    deployment.apply(GATEWAY).await.unwrap();
-    deployment
-        .torii_in("east", &["apply", "-f", "-"], BLUE)
-        .await
-        .unwrap();
-    wait_for_output(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_output(&deployment, None, &["get", "dataplanes"], "blue").await;
-    // Fetch the standby snapshot, as `torii-kube failover` does.
-    let token = std::fs::read_to_string(dir.join("admin-token")).unwrap();
-    let curl = tokio::process::Command::new("curl")
-        .args(["--fail", "--silent", "--show-error", "--cacert"])
-        .arg(layout.zone_ca("east"))
-        .args(["--header", &format!("Authorization: Bearer {token}")])
-        .arg(format!(
-            "https://{}:5682/torii/standby",
-            layout.zone_address(0)
-        ))
-        .output();
-    let snapshot = curl.await.unwrap();
-    assert!(snapshot.status.success(), "{snapshot:?}");
-
-    let (global, zone) = (
-        deployment.global(0).unwrap(),
-        deployment.zone("east").unwrap(),
-    );
-    zone.control_plane.kill9().await;
-    // The snapshot predates this deletion, so the zone has the gateway again while the global
-    // control plane is down.
-    deployment
-        .torii(&["delete", "meshgateway", "old"], "")
-        .await
-        .unwrap();
-    global.stop().await;
-    std::fs::remove_dir_all(dir.join("store")).unwrap();
-    std::fs::write(dir.join("standby.backup"), snapshot.stdout).unwrap();
-    zone.control_plane.start().await.unwrap();
-    deployment.wait_zone_ready("east").await.unwrap();
-    wait_for_output(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_output(
-        &deployment,
-        Some("east"),
-        &["status"],
-        "serving the previous control plane's state",
-    )
-    .await;
-    let green = BLUE.replace("blue", "green");
-    deployment
-        .torii_in("east", &["apply", "-f", "-"], &green)
-        .await
-        .unwrap();
-    deployment
-        .torii_in("east", &["delete", "dataplane", "blue"], "")
-        .await
-        .unwrap();
-
-    global.start().await.unwrap();
-    deployment.wait_global_ready(0).await.unwrap();
-    // The zone is authoritative for its own resources, and the global control plane for the rest.
-    wait_for_output(&deployment, None, &["get", "dataplanes"], "green").await;
-    wait_for_absence(&deployment, None, &["get", "dataplanes"], "blue").await;
-    wait_for_absence(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_absence(&deployment, Some("east"), &["get", "dataplanes"], "blue").await;
-    wait_for_absence(
-        &deployment,
-        Some("east"),
-        &["status"],
-        "serving the previous control plane's state",
-    )
-    .await;
     deployment.stop().await;
 }
 

@@ -74,28 +74,6 @@ pub struct RetainedRevisions {
     pub newest: Revision,
 }
 
-/// Response to `GET /torii/standby/leader`: what decides between two control planes of one zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub struct ZoneLeader {
-    /// Name of the zone.
-    pub zone: String,
-    /// Identifies the process.
-    pub instance: String,
-    /// Whether it runs with `--peer`.
-    pub has_peer: bool,
-    /// Whether it has configuration to serve.
-    pub serving: bool,
-    /// Whether the global control plane has admitted it.
-    pub connected: bool,
-    /// Number of connected proxies.
-    pub proxies: u64,
-    /// Unix time in seconds of the last write before it started. Set only if it started from its own
-    /// store, until a standby follows it, or 15 seconds after it has reached the global control plane.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub resumed_from: Option<i64>,
-}
-
 /// Response to `POST /torii/accept-global`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AcceptGlobalResponse {

@@ -174,9 +174,6 @@ pub struct WriteHeaders {
     /// A unique value that makes the request safe to send again, to any node.
     #[param(rename = "Idempotency-Key", nullable = false)]
     pub idempotency_key: Option<String>,
-    /// With `wait=0`, a zone responds without waiting for the write to be replicated.
-    #[param(rename = "Prefer", nullable = false)]
-    pub prefer: Option<String>,
     /// Why a write skips the rollout that a RolloutStrategy requires, in at most 200 bytes of UTF-8. The
     /// audit log records it.
     #[param(rename = "Torii-Emergency", nullable = false)]

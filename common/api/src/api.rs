@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use torii_audit::AuditLog;
 use torii_auth::{Identity, Permissions};
-use torii_resource::{Mode, Resource, ResourceKey, Revision};
+use torii_resource::{Mode, Resource, ResourceKey};
 use torii_store::{Change, Store, View};
 
 use crate::authn::authz::AccessPolicyCache;
@@ -118,20 +117,6 @@ impl AdmissionHooks for NoopAdmissionHooks {
     }
 }
 
-/// Waits for writes to a single-node store to reach a replica on another host.
-pub trait ReplicationBarrier: Send + Sync {
-    /// Waits briefly until a replica has these resources at the given revisions. Returns a warning
-    /// for the client if no replica does.
-    fn wait_for_replica(
-        &self,
-        written: Vec<(ResourceKey, Revision)>,
-    ) -> BoxFuture<'_, Option<String>>;
-
-    /// Waits briefly until a failover can no longer undo `revision`, and returns whether that is so.
-    /// It is at once in a zone without `--peer`.
-    fn wait_for_standby(&self, revision: Revision) -> BoxFuture<'_, bool>;
-}
-
 /// State shared by all handlers, including those of mode-specific routes. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
@@ -153,8 +138,6 @@ pub struct Api {
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
     pub admission_hooks: Arc<dyn AdmissionHooks>,
-    /// Waits for a second replica of each write. `None` if the store itself is replicated.
-    pub replication_barrier: Option<Arc<dyn ReplicationBarrier>>,
     /// Finds who uses a signing key before it is removed. `None` if nobody connects to this server.
     pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
     /// The providers for single sign-on.
@@ -191,7 +174,6 @@ impl Api {
             mode: Arc::new(mode),
             keys,
             admission_hooks: Arc::new(NoopAdmissionHooks),
-            replication_barrier: None,
             key_users: None,
             oidc_providers: OidcProviders::default(),
             server_info: Arc::new(server_info),
@@ -234,16 +216,6 @@ impl Api {
     #[must_use]
     pub fn with_admission_hooks(mut self, admission_hooks: Arc<dyn AdmissionHooks>) -> Self {
         self.admission_hooks = admission_hooks;
-        self
-    }
-
-    /// Makes writes wait for a second replica.
-    #[must_use]
-    pub fn with_replication_barrier(
-        mut self,
-        replication_barrier: Arc<dyn ReplicationBarrier>,
-    ) -> Self {
-        self.replication_barrier = Some(replication_barrier);
         self
     }
 

@@ -19,9 +19,7 @@ pub mod tokens;
 pub mod traffic;
 
 pub use admin::index::WhoAmI;
-pub use api::{
-    AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ReplicationBarrier, ServerInfo,
-};
+pub use api::{AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ServerInfo};
 pub use authn::authz::reports::ReportFilter;
 pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;

@@ -26,7 +26,6 @@ mod rest;
 mod retry;
 mod rollouts;
 pub mod sanitize;
-mod standby;
 mod tokens;
 mod traffic;
 mod transport;

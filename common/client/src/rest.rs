@@ -39,8 +39,6 @@ pub struct RestClient {
     stale: bool,
     /// Report slow requests on standard error.
     report_slow: bool,
-    /// Ask a zone to acknowledge writes before its standby has them.
-    skip_replica_wait: bool,
     /// Why writes skip a required rollout.
     emergency: Option<HeaderValue>,
     on_unprotected: OnUnprotected,
@@ -104,7 +102,6 @@ impl RestClient {
             revision: None,
             stale: false,
             report_slow: false,
-            skip_replica_wait: false,
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
             trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
@@ -130,14 +127,6 @@ impl RestClient {
     #[must_use]
     pub fn with_node_cache(self, dir: &Path) -> Self {
         self.nodes.cache_in(dir);
-        self
-    }
-
-    /// Asks a zone to acknowledge writes before its standby has them (`Prefer: wait=0`). Only for
-    /// callers that write everything again after a failover.
-    #[must_use]
-    pub fn without_replica_wait(mut self) -> Self {
-        self.skip_replica_wait = true;
         self
     }
 
@@ -245,10 +234,6 @@ impl RestClient {
             && let Ok(key) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string())
         {
             request.headers.insert("idempotency-key", key);
-        }
-        if self.skip_replica_wait {
-            let preference = HeaderValue::from_static("wait=0");
-            request.headers.insert("prefer", preference);
         }
         if self.on_unprotected != OnUnprotected::Refuse {
             let choice = HeaderValue::from_static(self.on_unprotected.as_str());

@@ -49,9 +49,6 @@ pub mod header {
     /// Torii extension: identifies the calling process, to distinguish two zones with the same
     /// name.
     pub const PROCESS: &str = "torii-process";
-    /// Torii extension, in a response: another process is connected under this zone name, and the
-    /// caller must wait until it disconnects.
-    pub const NAME_IN_USE: &str = "torii-taken";
     /// Torii extension, in the response that opens a status stream: the node sends a message on it
     /// at least once per second.
     pub const HEARTBEATS: &str = "torii-heartbeats";

@@ -134,7 +134,7 @@ impl StatusAggregate {
         local.state.connected = true;
         local.state.authenticated = connection.authenticated;
         local.state.connected_at_unix_ms = connection.at_unix_ms;
-        // A standby is rejected until its leader's connection times out.
+        // A replacement is rejected until its predecessor's connection times out.
         if describe_instance(connection.process.as_ref()) == local.state.conflicting_zone {
             local.state.conflicting_zone.clear();
         }
@@ -445,7 +445,7 @@ fn add_name_conflict(state: &mut ZoneState, rejected: &str) {
         code: ProblemCode::DuplicateZoneName.into(),
         resource: Some(wire_name(&ResourceKey::new("Zone", "", &state.zone))),
         reason: format!(
-            "duplicate zone name: the zone {location} is connected, and the zone {rejected} is rejected. Give each zone its own name and token, or stop the one that is being replaced. If one is the other's standby, check that it can reach its --peer"
+            "duplicate zone name: the zone {location} is connected, and the zone {rejected} is rejected. Give each zone its own name and token, or stop the one that is being replaced"
         ),
         // The rejected zone serves stale configuration, or none.
         severity: Severity::Error.into(),

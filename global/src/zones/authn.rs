@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use axum::http::request::Parts;
 use jiff::Timestamp;
 use tonic::Status;
-use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+use tonic::metadata::MetadataMap;
 
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
 use torii_audit::{EventKind, note};
@@ -194,14 +194,6 @@ impl std::fmt::Display for ZoneAuthError {
             }
         }
     }
-}
-
-/// Returns the status for a zone whose name is in use by another process.
-pub(super) fn name_conflict_status(reason: String) -> Status {
-    let mut status = Status::unavailable(reason);
-    let flag = AsciiMetadataValue::from_static("true");
-    status.metadata_mut().insert(header::NAME_IN_USE, flag);
-    status
 }
 
 /// Checks that the zone's principal is permitted to use KDS.

@@ -19,7 +19,7 @@ use torii_runtime::rejection_log::untrusted_message;
 use torii_runtime::{RetrySchedule, clock};
 use torii_store::{StoreEvent, sim::failpoint};
 
-use super::authn::{AuthenticatedZone, name_conflict_status};
+use super::authn::AuthenticatedZone;
 use super::checkpoint_throttle::CheckpointThrottle;
 use super::hold::{self, HoldState};
 use super::latency::SyncLatency;
@@ -248,7 +248,7 @@ async fn forward_store_events(
             }
         };
         if let Some(reason) = observer.client.name_conflict(&zones.shared) {
-            return name_conflict_status(reason);
+            return Status::unavailable(reason);
         }
         let Some(event) = event else {
             return Status::unavailable("the store of this global node stopped");

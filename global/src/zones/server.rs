@@ -33,7 +33,7 @@ use torii_status_proto::status::v1::{
 };
 use torii_status_proto::traffic::v1::zone_traffic_server::ZoneTrafficServer;
 
-use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
+use super::authn::{AuthenticatedZone, authorize_kds};
 use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsProtocol};
 use super::query_stream::{QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
@@ -77,7 +77,7 @@ impl KdsServerState {
         if self.shared.record_name_conflict(zone, &rejected) {
             tracing::warn!(%zone, %rejected, %connected, "rejected zone with duplicate name");
         }
-        Err(name_conflict_status(format!(
+        Err(Status::unavailable(format!(
             "another zone named {zone} is already connected: the one {connected}. Give the zone {rejected} its own name and token, or stop the other zone first if this one replaces it"
         )))
     }

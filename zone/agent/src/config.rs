@@ -13,7 +13,7 @@ use crate::{ApplicationProbe, ProxyType, parse_readiness_address, parse_variable
 /// Configuration of the data plane agent.
 #[derive(Args, Debug)]
 pub struct AgentFlags {
-    /// xDS address of the zone control plane. For a zone with a standby, give both (comma-separated)
+    /// xDS address of the zone control plane. For a zone of three nodes, give all (comma-separated)
     #[arg(
         long,
         value_name = "URL",

@@ -1,7 +1,4 @@
-//! REST routes that only a zone has: status, accepting a global control plane, and standby
-//! failover.
-
-mod standby;
+//! REST routes that only a zone has: status, and accepting a global control plane.
 
 use std::sync::Arc;
 
@@ -30,12 +27,11 @@ use torii_index::ProxyId;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
 use torii_resource::{Mode, ResourceKey, Revision};
-use torii_runtime::{Shutdown, clock};
+use torii_runtime::clock;
 use torii_store::{Outcome, Store};
 use utoipa_axum::routes;
 
 use crate::api::proxy_query::ProxyQueryHandler;
-use crate::failover::replication::ReplicationTracker;
 use crate::gateway_api::{GatewayApiStatus, local_status};
 use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::problem::disk_problem;
@@ -63,12 +59,6 @@ pub(crate) struct ZoneRouteState {
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// The certificate of the Kuma zone that this zone has replaced.
     pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
-    /// Replication progress of the zone's writes.
-    pub(crate) replication: ReplicationTracker,
-    /// Identifies this process.
-    pub(crate) instance: String,
-    /// Shutdown handle of this process.
-    pub(crate) shutdown: Shutdown,
 }
 
 /// Returns the OpenAPI document of a zone, which is the same for all zones.
@@ -84,7 +74,6 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
-        .merge(standby::routes())
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
         .merge(proxy_query::routes())

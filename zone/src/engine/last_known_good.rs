@@ -2,7 +2,7 @@
 //! in the same batch as the invalid write.
 //!
 //! Because it is part of the stored state, the same configuration is served after a restart or a
-//! failover to the standby (decision 013).
+//! change of the leader (decision 013).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +57,7 @@ fn metadata_key(key: &ResourceKey) -> String {
 }
 
 /// Returns the resource that a metadata key refers to, or `None` for unrelated keys.
-pub(crate) fn parse_metadata_key(metadata_key: &str) -> Option<ResourceKey> {
+fn parse_metadata_key(metadata_key: &str) -> Option<ResourceKey> {
     let mut parts = metadata_key.strip_prefix(PREFIX)?.splitn(3, '/');
     let (kind, mesh, name) = (parts.next()?, parts.next()?, parts.next()?);
     Some(ResourceKey::new(kind, mesh, name))

@@ -6,7 +6,6 @@ use torii_runtime::clock;
 use torii_testing::eventually;
 
 use super::*;
-use crate::failover::standby;
 use crate::proxies::expected;
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::testing::{TestZone, authenticated_proxy, gateway, id, resource, token};
@@ -273,7 +272,7 @@ async fn recovered_sidecar_is_expected_before_it_connects() {
 }
 
 #[tokio::test]
-async fn connected_sidecar_is_expected_after_restart_and_failover_until_deleted() {
+async fn connected_sidecar_is_expected_after_restart_until_deleted() {
     let zone = TestZone::synced().await;
     let yaml = "{type: Dataplane, mesh: default, name: orders, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: orders}}]}}";
     write(&zone, yaml).await;
@@ -296,21 +295,6 @@ async fn connected_sidecar_is_expected_after_restart_and_failover_until_deleted(
     restarted.rebuild(&zone.store.view()).await;
     let orders = BTreeSet::from([id("orders")]);
     assert_eq!(restarted.status.borrow().sidecars, orders);
-
-    let dir = tempfile::tempdir().unwrap();
-    let file = std::fs::File::create(dir.path().join("standby.backup")).unwrap();
-    standby::write(file, &zone.store.view(), clock::now()).unwrap();
-    let successor = TestZone::new().await;
-    standby::restore_cluster_objects(&successor.store, dir.path())
-        .await
-        .unwrap();
-    write(&successor, yaml).await;
-    successor.wait_for_engine().await;
-    assert_eq!(
-        successor.admission.engine.status().borrow().sidecars,
-        orders
-    );
-    successor.shutdown().await;
 
     let stored = zone.store.view().get(&id("orders").key()).cloned().unwrap();
     zone.commit(vec![remove(&stored)], None).await;

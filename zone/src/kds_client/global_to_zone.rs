@@ -14,7 +14,7 @@ use tonic::{Code, Request, Response, Status};
 use torii_kds::digest::{DigestSeed, StoreCheck};
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::fencing::{FenceState, GlobalFence, LocalBaseline, PendingApproval};
-use torii_kds::kuma::{self, MAX_MESSAGE_BYTES, NodeInfo, header};
+use torii_kds::kuma::{self, MAX_MESSAGE_BYTES, NodeInfo};
 use torii_kds::receiver::{self, Receiver, ReceiverError, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
@@ -23,27 +23,23 @@ use torii_store::View;
 use torii_store::sim::failpoint;
 
 use super::digests::{GlobalResources, report_mismatch};
-use super::{Disconnected, KdsClient, KdsClientStatus, connect, ingest};
+use super::{KdsClient, KdsClientStatus, connect, ingest};
 use crate::config::GlobalAddress;
 use crate::storage::replica;
 
 /// Runs the stream and returns why it ended.
-pub(super) async fn run(
-    kds: &KdsClient,
-    address: &GlobalAddress,
-    channel: Channel,
-) -> Disconnected {
+pub(super) async fn run(kds: &KdsClient, address: &GlobalAddress, channel: Channel) -> String {
     // Finish persisting what the previous stream received, because this one resumes from the stored
     // state.
     if let Err(error) = kds.flush().await {
-        return error.to_string().into();
+        return error.to_string();
     }
     let view = kds.store.view();
     let fence = match replica::fence_state(&view) {
         Ok(fence) => fence,
         Err(error) => {
             kds.update_status(|status| status.fence_reason = error.to_string());
-            return error.to_string().into();
+            return error.to_string();
         }
     };
     kds.update_status(|status| status.approval_pending = false);
@@ -55,7 +51,7 @@ pub(super) async fn run(
     let receiver = new_receiver(view, fence, seed);
     let request = match connect::build_request(kds, requests).await {
         Ok(request) => request,
-        Err(error) => return error.to_string().into(),
+        Err(error) => return error.to_string(),
     };
     // An operator's approval takes effect on a new stream, not through this channel.
     let (control_tx, control_rx) = mpsc::channel(1);
@@ -83,10 +79,7 @@ pub(super) async fn run(
         end = receiving => end,
         () = retry_conflicts(kds, control_tx) => CloseReason::Stopped,
     };
-    Disconnected {
-        reason: describe_close(kds, &end),
-        name_conflict: matches!(&end, CloseReason::Failed(status) if status.metadata().contains_key(header::NAME_IN_USE)),
-    }
+    describe_close(kds, &end)
 }
 
 /// Creates the receiver of a stream. It resumes only if the fence admits nothing but the Torii

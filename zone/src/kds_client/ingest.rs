@@ -61,9 +61,6 @@ fn plan_ingest(view: &View, transaction: &Transaction, protection: &Protection) 
         let now = torii_runtime::clock::now().as_second().to_string();
         metadata.insert(replica::REWIND_KEY.to_owned(), Some(now.into()));
     }
-    if view.metadata_value(replica::INHERITED_KEY).is_some() {
-        metadata.insert(replica::INHERITED_KEY.to_owned(), None);
-    }
     for (kind, change) in &transaction.types {
         if restored_kind(kind).is_some() {
             for resource in resources_to_recover(view, change) {
@@ -151,8 +148,7 @@ fn resources_to_recover<'a>(
     view: &'a View,
     change: &'a TypeChange,
 ) -> impl Iterator<Item = &'a Resource> {
-    let may_be_lost = change.full && view.metadata_value(replica::OWN_RESTORED_KEY).is_none();
-    let initial = change.upserts.values().filter(move |_| may_be_lost);
+    let initial = change.upserts.values().filter(move |_| change.full);
     initial.filter(move |resource| {
         view.get(&resource.key).is_none() && !replica::is_from_global(resource)
     })
@@ -296,7 +292,6 @@ pub(super) async fn persist(
     kds.pending_fence.send_replace(fence);
     kds.update_status(|status| {
         status.conflicts = updated_conflicts(&status.conflicts, &transaction, rejected);
-        status.standby_since = None;
     });
     if let Some(checkpoint) = transaction.checkpoint.clone() {
         metrics::set_revision(checkpoint.revision.0);

@@ -1,7 +1,7 @@
 //! Renews the zone's token at the global control plane, and passes on the requests of proxies.
 //!
 //! The successor is stored as a GlobalSecret of the zone, so that it is in the file of zone-only
-//! state and reaches a standby. It is encrypted with the token in the token file: a reader of
+//! state and reaches all nodes. It is encrypted with the token in the token file: a reader of
 //! secrets cannot use it, and a new token in the file takes its place.
 
 use std::time::Duration;

@@ -23,7 +23,6 @@ use torii_store::{Batch, StoreEvent, View};
 
 use super::insights::InsightFeed;
 use super::{KdsClient, connect};
-use crate::failover::replication::GlobalReplicaProgress;
 
 /// Capacity of the sender's event queue.
 const EVENT_QUEUE_SIZE: usize = 16;
@@ -73,7 +72,6 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     });
     let acks = AckTracker {
         retries: RetrySchedule::default(),
-        replica_progress: kds.replication.track_global(),
     };
     let sending = driver::run_sender(sender, requests, queue, events, |action| {
         if let Some((type_name, rejection)) = acks.handle(action) {
@@ -90,7 +88,6 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
 #[derive(Debug)]
 struct AckTracker {
     retries: RetrySchedule<KindName>,
-    replica_progress: GlobalReplicaProgress,
 }
 
 impl AckTracker {
@@ -110,12 +107,10 @@ impl AckTracker {
             }
             SenderAction::Acknowledged {
                 type_name,
-                checkpoint,
                 all_accepted: true,
+                ..
             } => {
                 self.retries.remove(&type_name);
-                self.replica_progress
-                    .record(&type_name, checkpoint.revision);
                 Some((type_name, None))
             }
             SenderAction::Send(_) | SenderAction::Acknowledged { .. } | SenderAction::Synced => {
@@ -215,7 +210,6 @@ mod tests {
     use torii_kds::sender::RejectedResponse;
 
     use super::*;
-    use crate::failover::replication::ReplicationTracker;
     use crate::kds_client::KdsClientStatus;
 
     /// For example, a Kuma global whose database was briefly unavailable.
@@ -223,7 +217,6 @@ mod tests {
     async fn rejected_type_is_reported_and_retried_until_acked() {
         let acks = AckTracker {
             retries: RetrySchedule::default(),
-            replica_progress: ReplicationTracker::default().track_global(),
         };
         let mut status = KdsClientStatus::default();
         let mut handle = |action| {

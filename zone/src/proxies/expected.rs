@@ -62,7 +62,7 @@ pub(crate) fn needs_sidecar(dataplane: &Resource, has_mtls: bool) -> bool {
 
 /// Returns the proxies that were deleted just before the zone stopped, and still have a record.
 fn orphans(view: &View) -> BTreeSet<ProxyId> {
-    // A standby that takes over has the records before it has the resources.
+    // A zone that lost its store can have the records before it has the resources.
     if !replica::has_synced(view) {
         return BTreeSet::new();
     }

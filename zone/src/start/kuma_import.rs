@@ -18,7 +18,7 @@ use crate::kds_client::KdsClient;
 use crate::storage::replica;
 
 /// Name of the GlobalSecret that is written with the Kuma zone's resources, and ends the hold. As
-/// a secret of the zone, it is part of the state that a standby or a restored zone gets. Its data
+/// a secret of the zone, it is part of the state that a restored zone gets. Its data
 /// is the JSON form of [`InheritedVips`].
 pub const KUMA_IMPORT_SECRET: &str = "migrated.kuma-zone";
 /// Name of the hold among the reasons why the zone is not ready.

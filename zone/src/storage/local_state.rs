@@ -59,7 +59,7 @@ pub enum LocalStateError {
 }
 
 /// Returns whether a zone's resources of this kind are never synced to the global.
-pub(crate) fn is_zone_only_kind(kind: &str) -> bool {
+fn is_zone_only_kind(kind: &str) -> bool {
     let mut kinds = KINDS.iter().map(|entry| &entry.descriptor);
     kinds.any(|descriptor| {
         descriptor.name == kind
@@ -69,7 +69,7 @@ pub(crate) fn is_zone_only_kind(kind: &str) -> bool {
 }
 
 /// Returns whether `torii-kube` writes a resource again if it is lost. There can be thousands that
-/// change often, so a standby gets them only in its snapshot.
+/// change often, so they are not saved.
 fn is_from_cluster(resource: &Resource) -> bool {
     let kind = resource.key.kind.as_str();
     kind == KubernetesService::DESCRIPTOR.name
@@ -77,7 +77,7 @@ fn is_from_cluster(resource: &Resource) -> bool {
 }
 
 /// Returns whether a successor of this zone restores the resource from the file or recomputes it.
-pub(crate) fn is_local_state(resource: &Resource) -> bool {
+fn is_local_state(resource: &Resource) -> bool {
     !replica::is_from_global(resource)
         && (VipLeases::is_zone_owned(&resource.key)
             || !is_from_cluster(resource) && is_zone_only_kind(resource.key.kind.as_str()))
@@ -104,7 +104,7 @@ fn resources_to_save(view: &View) -> Vec<Resource> {
         .collect()
 }
 
-pub(crate) fn read(path: &Path) -> io::Result<Vec<Resource>> {
+fn read(path: &Path) -> io::Result<Vec<Resource>> {
     Ok(Backup::read(File::open(path)?, None)?.resources)
 }
 
@@ -112,11 +112,6 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
     let mut bytes = Vec::new();
     encode(&mut bytes, view, resources)?;
     write_private(path, &bytes)
-}
-
-/// Writes what the file would contain for `view`.
-pub(crate) fn write_to(output: impl io::Write, view: &View) -> io::Result<()> {
-    encode(output, view, resources_to_save(view))
 }
 
 fn encode(output: impl io::Write, view: &View, resources: Vec<Resource>) -> io::Result<()> {

@@ -1,8 +1,6 @@
 //! The zone's durable replica of the global's resources, and the store metadata that tracks sync
 //! progress and proxy registrations.
 
-use jiff::Timestamp;
-
 use torii_index::ProxyId;
 use torii_kds::Checkpoint;
 use torii_kds::fencing::{FenceState, InvalidFenceState};
@@ -16,14 +14,6 @@ use crate::proxies::registration::SubmittedDataplane;
 /// Metadata key of the fence state. It is written in the same batch as the synced resources, so the
 /// two are always consistent.
 pub(crate) const FENCE_STATE_KEY: &str = "upstream";
-
-/// Metadata key that is set when the zone starts from the standby snapshot. Its value is the time
-/// since which the replica has not been synced. The next update from the global removes it.
-pub(crate) const INHERITED_KEY: &str = "inherited";
-
-/// Metadata key that is set when the zone's own resources come from the standby snapshot. One that
-/// only the global has was then deleted, and not lost.
-pub(crate) const OWN_RESTORED_KEY: &str = "own-restored";
 
 /// Metadata key prefix for self-registered Dataplanes. Only these are modified or deleted when
 /// their proxy disconnects.
@@ -141,13 +131,6 @@ pub(crate) fn fence_state(view: &View) -> Result<FenceState, InvalidFenceState> 
         || Ok(FenceState::default()),
         |bytes| FenceState::from_bytes(bytes),
     )
-}
-
-/// Returns the time of the last sync if the replica came from the standby snapshot and has not been
-/// synced since.
-pub(crate) fn inherited_since(view: &View) -> Option<Timestamp> {
-    let since = std::str::from_utf8(view.metadata_value(INHERITED_KEY)?).ok()?;
-    since.parse().ok()
 }
 
 /// Returns the KDS checkpoint that the replica has reached.

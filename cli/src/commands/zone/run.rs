@@ -1,11 +1,8 @@
 //! `torii zone run`.
 
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
-
 use clap::Args;
+use torii_zone::ZoneAdminCredentials;
 use torii_zone::config::ZoneFlags;
-use torii_zone::{ZoneAdminCredentials, ZoneExit};
 
 use crate::commands::initial_context;
 use crate::commands::server_flags::{ServerFlags, exit_status};
@@ -19,8 +16,6 @@ Examples:
   On its own host:
     torii zone run --name east --token-file east.token --global-ca-file cluster/ca.crt \\
       --global-address grpcs://10.0.0.1:5685,grpcs://10.0.0.2:5685 --address 10.1.0.1 --san zone-east.example.com
-  With a standby, after copying the zone's keys to it. Each host names the other:
-    torii zone run --config zone.yaml --address 10.1.0.1 --peer https://10.1.0.2:5682
 
 After its first sync, a zone can start and serve without the global control plane. Its admin context is written to the
 context file and to context.yaml in its data directory. SIGTERM and SIGINT shut it down gracefully; its gateways keep
@@ -51,26 +46,9 @@ impl Run {
             let name = initial_context::zone_name(&admin.zone);
             initial_context::save(&data_dir, self.server.context_file, name, &context);
         };
-        let exit = torii_zone::run(config, shutdown.clone(), on_first_start)
+        torii_zone::run(config, shutdown.clone(), on_first_start)
             .await
             .map_err(|error| Failure::Other(error.to_string()))?;
-        // A signal during the step down forces the shutdown, and must end the process.
-        if exit == ZoneExit::SteppedDown && !shutdown.forced().is_cancelled() {
-            return Err(restart());
-        }
         exit_status(&shutdown)
     }
-}
-
-/// Replaces this process with a new one that has the same ID and arguments. Returns only on failure.
-fn restart() -> Failure {
-    // After an upgrade, the path of the running binary no longer exists, but its name finds the new one.
-    let mut arguments = std::env::args_os();
-    let name = arguments.next().unwrap_or_default();
-    let program = std::env::current_exe().ok().filter(|path| path.exists());
-    let error = Command::new(program.map_or_else(|| name.clone(), Into::into))
-        .arg0(name)
-        .args(arguments)
-        .exec();
-    Failure::Other(format!("failed to start again as the standby: {error}"))
 }

@@ -138,10 +138,6 @@ def make_valid(case):
             body = []
         case "compactHistory":
             case.query = {"before": 2}
-        case "recordStandbyRevision":
-            case.query = {"revision": 1}
-        case "handOver":
-            case.query = {"successor": "standby"}
         case "uploadBackupPart":
             case.path_parameters = {"number": 1, "part": 0}
             case.body, case.media_type = call("GET", "/torii/snapshot").content, "application/octet-stream"

@@ -80,8 +80,6 @@ problem_codes! {
         DuplicateZoneName,
         /// One control plane does not accept resources from another.
         SyncRejected,
-        /// A zone serves the state that it took over, and has yet to sync.
-        StandbyState,
         /// A Secret is not sent to a zone that needs it.
         SecretWithheld,
         /// A token or certificate expires soon.
@@ -176,8 +174,6 @@ problem_codes! {
         UpgradeNotFinalized,
         /// A zone rejects or holds the updates of the global control plane.
         ZoneFenced,
-        /// A zone with a peer has no standby that has its state.
-        StandbyMissing,
         /// A zone fails to store the updates of the global control plane.
         ZoneNotSyncing,
         /// A zone does not report the state of its proxies.

@@ -66,7 +66,7 @@ pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Result<Response, 
 
 /// Streams the output of `write` with backpressure. The stream fails if the caller's token expires
 /// or is revoked.
-pub fn stream_backup(
+fn stream_backup(
     request: &AuthenticatedRequest,
     revision: Revision,
     write: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,

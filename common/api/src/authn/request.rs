@@ -5,11 +5,11 @@ use axum::extract::{FromRequest, Query, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
-use http::{HeaderMap, Method, StatusCode, Uri};
+use http::{HeaderMap, Method, Uri};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use jiff::Timestamp;
 use torii_api_types::rollout::EMERGENCY_HEADER;
-use torii_auth::{Action, Identity, Permissions, Principal, TokenFamily};
+use torii_auth::{Action, Identity, Permissions, Principal};
 use torii_resource::ResourceKey;
 use torii_resource::edge::OnUnprotected;
 use torii_store::{AdminOperation, Outcome};
@@ -17,7 +17,6 @@ use torii_store::{AdminOperation, Outcome};
 use crate::api::Api;
 use crate::authn::authenticate::token_rejection;
 use crate::authn::reauth::wait_until_invalid;
-use crate::resources::write::CommittedWrite;
 use crate::server::problem::Problem;
 
 const MAX_EMERGENCY_BYTES: usize = 200;
@@ -85,60 +84,6 @@ impl AuthenticatedRequest {
         stream
             .take_until(ended)
             .take_until(self.api.stop.clone().cancelled_owned())
-    }
-
-    /// Waits until a second replica has the written resources, if the store runs on a single node.
-    /// Clients that can repeat their writes skip the wait with `Prefer: wait=0`. Returns a warning
-    /// for the client if no replica has them.
-    ///
-    /// # Errors
-    /// For a revocation list or a signing key, fails like [`Self::require_standby`].
-    pub(crate) async fn wait_for_replica<'a>(
-        &self,
-        written: impl Iterator<Item = (&'a ResourceKey, &'a CommittedWrite)>,
-    ) -> Result<Option<String>, Problem> {
-        let Some(barrier) = &self.api.replication_barrier else {
-            return Ok(None);
-        };
-        let written: Vec<_> = written
-            .map(|(key, write)| (key.clone(), write.modified))
-            .collect();
-        if written
-            .iter()
-            .any(|(key, _)| TokenFamily::from_resource_key(key).is_some())
-        {
-            self.require_standby().await?;
-        }
-        let mut preferences = self
-            .headers
-            .get_all("prefer")
-            .iter()
-            .filter_map(|value| value.to_str().ok());
-        if preferences.any(|value| {
-            value
-                .split([',', ';'])
-                .any(|preference| preference.trim() == "wait=0")
-        }) {
-            return Ok(None);
-        }
-        Ok(barrier.wait_for_replica(written).await)
-    }
-
-    /// Waits until the zone's standby has every write so far, including that of an earlier attempt.
-    /// Returns at once on a control plane without a peer.
-    ///
-    /// # Errors
-    /// Returns 409 if the standby does not confirm them. They stay in effect on this host.
-    pub(crate) async fn require_standby(&self) -> Result<(), Problem> {
-        let revision = self.api.store.view().revision();
-        match &self.api.replication_barrier {
-            Some(barrier) if !barrier.wait_for_standby(revision).await => Err(Problem::new(
-                StatusCode::CONFLICT,
-                "Not on the standby",
-                "the change is in effect on the zone's leader, but is not on its standby, so a failover would undo it. Start the standby, which then copies it, or remove `peer` from the leader",
-            )),
-            _ => Ok(()),
-        }
     }
 
     /// Records a completed admin operation in the audit log, such as `StoreKey 00ff… created`. If

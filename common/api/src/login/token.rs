@@ -157,7 +157,6 @@ pub(crate) async fn log_out(request: AuthenticatedRequest) -> Result<Response, P
                 result => break result?,
             }
         }
-        request.require_standby().await?;
     }
     let revoked = id.is_some();
     Ok(json::response(StatusCode::OK, &LogoutResponse { revoked }))

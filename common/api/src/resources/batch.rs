@@ -129,9 +129,6 @@ pub(crate) async fn execute(
                 truncate_list(&mut unassigned, |omitted| format!("and {omitted} more"));
                 batch.warnings.extend(unassigned);
                 batch.add_gateway_warnings(request, &before, false).await;
-                let keys = batch.intents.iter().map(WriteIntent::key);
-                let replica_warning = request.wait_for_replica(keys.zip(&written)).await?;
-                batch.warnings.extend(replica_warning);
                 Ok(commit_response(request, &batch, &written))
             }
             Err(error) => Err(error),

@@ -65,11 +65,6 @@ pub(crate) async fn put(
     warnings.extend(super::kuma_zones::warnings(request, &intents).await);
     let related = gateway_warnings::for_intents(request, &intents).await;
     warnings.extend(related.into_iter().take(MAX_LISTED));
-    warnings.extend(
-        request
-            .wait_for_replica([(&key, &written)].into_iter())
-            .await?,
-    );
     let status = match written.outcome {
         Outcome::Created => StatusCode::CREATED,
         _ => StatusCode::OK,
@@ -99,19 +94,16 @@ pub(crate) async fn delete(
     let written = write::delete(
         &request.api,
         &request.principal,
-        key.clone(),
+        key,
         precondition,
         idempotency_key(request)?.as_ref(),
     )
     .await?;
-    let warning = request
-        .wait_for_replica([(&key, &written)].into_iter())
-        .await?;
     let owner_warning = owner_label::warning(None, before.as_ref(), None, written.outcome);
     Ok(write_response(
         StatusCode::OK,
         &written,
-        [key_warning, owner_warning, warning]
+        [key_warning, owner_warning]
             .into_iter()
             .flatten()
             .chain(access_warnings)

@@ -72,7 +72,6 @@ pub(super) async fn command(
         note_staged(&request.api.store, &name);
     }
     let view = settle(&request.api.store, &name).await;
-    request.require_standby().await?;
     Ok(Json(reader.get(&view, &name)?).into_response())
 }
 

@@ -117,14 +117,6 @@ pub(super) async fn issue<C: Claims>(
         revoked: false,
     };
     token_records::commit(&request.api.store, &record, now).await?;
-    // After a failover without the record, the token could not be revoked by its name. A zone that
-    // has lost one host must still issue tokens, so that is not an error.
-    if request.require_standby().await.is_err() {
-        tracing::warn!(
-            id = record.id,
-            "issued a token whose record is not on the standby"
-        );
-    }
     note::issued_token(&jwt);
     Ok(jwt)
 }

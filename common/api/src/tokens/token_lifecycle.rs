@@ -101,7 +101,6 @@ async fn try_revoke(
     )
     .await
     .map_err(write::first_problem)?;
-    request.require_standby().await?;
     let tokens = selected
         .into_iter()
         .map(|token| TokenRecord {
@@ -266,7 +265,6 @@ pub(crate) async fn rotate(request: AuthenticatedRequest) -> Result<Response, Pr
         .last()
         .map_or(first_serial, |(newest, _)| (newest + 1).max(first_serial));
     sign::add_key(&request, &family, next_serial).await?;
-    request.require_standby().await?;
     let response = RotateResponse {
         key: family.signing_key(next_serial).to_string(),
         older: older.into_iter().map(|(_, key)| key).collect(),

@@ -16,11 +16,9 @@ use torii_auth::token::{UserClaims, issue};
 use torii_auth::{SigningKey, TokenFamily};
 use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, Stamp};
-use torii_runtime::Shutdown;
 
 use super::{ZoneRouteState, zone_routes};
 use crate::api::proxy_query::ProxyQueryHandler;
-use crate::failover::replication::ReplicationTracker;
 use crate::kds_client::KdsClientStatus;
 use crate::proxies::inventory::ProxyInventory;
 use crate::storage::replica;
@@ -80,9 +78,6 @@ impl Fixture {
             certificates: watch::Sender::default().subscribe(),
             api_certificate: None,
             kuma_certificate: None,
-            replication: ReplicationTracker::default(),
-            instance: String::new(),
-            shutdown: Shutdown::new(),
         };
         Self {
             state: Arc::new(state),
@@ -283,30 +278,5 @@ async fn explain_uses_current_gateway_config() {
         "the body exceeds the size limit"
     );
     assert_eq!(post(None, query("edge")).await.0, 401);
-    fixture.zone.shutdown().await;
-}
-
-#[tokio::test]
-async fn handover_returns_snapshot_and_shuts_down() {
-    let fixture = Fixture::new().await;
-    let admin = || Some(UserClaims::admin());
-    let revision = fixture.zone.store.view().revision().0;
-    for (path, expected) in [
-        ("/torii/standby".to_owned(), 400),
-        (format!("/torii/standby?revision={}", revision + 100), 400),
-        (format!("/torii/standby?revision={revision}"), 204),
-    ] {
-        assert_eq!(
-            fixture.send("PUT", &path, admin()).await.0,
-            expected,
-            "{path}"
-        );
-    }
-    assert_eq!(fixture.send("POST", "/torii/standby", admin()).await.0, 400);
-    assert!(!fixture.state.shutdown.is_stopping());
-    let path = "/torii/standby?successor=pod-1";
-    assert_eq!(fixture.send("POST", path, admin()).await.0, 200);
-    let reason = fixture.state.shutdown.reason().unwrap();
-    assert!(!reason.is_failure() && reason.to_string().contains("pod-1"));
     fixture.zone.shutdown().await;
 }

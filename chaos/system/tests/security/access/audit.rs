@@ -214,7 +214,7 @@ async fn every_read_of_secret_is_recorded_before_its_response() {
     assert_eq!(page.status, 200);
     assert_eq!(ann.get("/torii/snapshot").await.status, 200);
     let in_zone = ApiClient::connect(&zone.port, Some(&token)).await;
-    assert_eq!(in_zone.get("/torii/standby").await.status, 200);
+    assert_eq!(in_zone.get("/torii/snapshot").await.status, 200);
     let connection = ann.get("/torii/zones/east/connection").await;
     assert_eq!(connection.status, 200);
     for (server, event, via, path) in [
@@ -227,7 +227,7 @@ async fn every_read_of_secret_is_recorded_before_its_response() {
             "api",
             "/torii/zones/east/connection",
         ),
-        (&zone, "backup", "api", "/torii/standby"),
+        (&zone, "backup", "api", "/torii/snapshot"),
     ] {
         let fields = json!({"event": event, "via": via, "path": path, "user": "ann", "tokenId": token_id(&token)});
         let [event] = &server.find(&fields)[..] else {

@@ -657,36 +657,6 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Action::AcceptGlobal,
     ),
     (
-        ServedBy::Zone,
-        Method::GET,
-        "/torii/standby",
-        Action::ManageStore,
-    ),
-    (
-        ServedBy::Zone,
-        Method::GET,
-        "/torii/standby/leader",
-        Action::ManageStore,
-    ),
-    (
-        ServedBy::Zone,
-        Method::GET,
-        "/torii/standby/local-state",
-        Action::ManageStore,
-    ),
-    (
-        ServedBy::Zone,
-        Method::PUT,
-        "/torii/standby",
-        Action::ManageStore,
-    ),
-    (
-        ServedBy::Zone,
-        Method::POST,
-        "/torii/standby",
-        Action::ManageStore,
-    ),
-    (
         ServedBy::Both,
         Method::GET,
         "/torii/proxies/{mesh}/{name}/routes",

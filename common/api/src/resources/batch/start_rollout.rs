@@ -13,7 +13,7 @@ use torii_runtime::clock;
 use super::{AppliedBatch, AppliedDocument, ParsedBatch, TITLE, parse};
 use crate::authn::request::AuthenticatedRequest;
 use crate::inspect::InsightSource;
-use crate::resources::write::{self, BatchError, CommittedWrite};
+use crate::resources::write::{self, BatchError};
 use crate::rollouts::admission::{Admission, RolloutRequest, StartResult};
 use crate::rollouts::commands::{note_staged, settle};
 use crate::rollouts::read::RolloutReader;
@@ -67,24 +67,10 @@ pub(crate) async fn start(
         note_staged(&api.store, name);
     }
 
-    let mut secrets = Vec::new();
     for result in results.iter().filter(|own| own.outcome == Outcome::Created) {
         if Staging::of(&result.key) == Some(Staging::Secret) {
             torii_audit::note::change(&result.key, result.outcome);
-            secrets.push(CommittedWrite {
-                key: result.key.clone(),
-                revision,
-                modified: revision,
-                outcome: result.outcome,
-            });
         }
-    }
-    if !secrets.is_empty() {
-        let written = Vec::from_iter(secrets.iter().map(|write| (&write.key, write)));
-        let warning = request.wait_for_replica(written.into_iter()).await?;
-        batch.warnings.extend(warning);
-    } else if let Err(problem) = request.require_standby().await {
-        batch.warnings.push(problem.detail);
     }
     batch.add_outcomes(
         &request,
