@@ -24,6 +24,9 @@ pub struct StoreConfig {
     /// Whether a node without data waits for a leader to add it, instead of bootstrapping a cluster
     /// with its peers.
     pub join: bool,
+    /// Makes this node the only member, and commits its whole log, like etcd's `--force-new-cluster`.
+    /// Writes that only other nodes have are lost. Those nodes must never run with their data again.
+    pub force_new_cluster: bool,
     /// Data directory, used exclusively by this store.
     pub data_dir: PathBuf,
     /// Keys for encryption at rest, identical on all nodes of a cluster. Only a single node may
@@ -74,6 +77,7 @@ impl StoreConfig {
             address: String::new(),
             peers: Vec::new(),
             join: false,
+            force_new_cluster: false,
             data_dir: data_dir.into(),
             keys: None,
             history_max_batches: 4096,

@@ -41,6 +41,7 @@ use crate::watch::{ResourceChange, RevisionUnavailable, Watch, WatchHub};
 
 mod alarm;
 mod disks;
+mod fence;
 mod forward;
 mod key_rotation;
 mod leader_placement;
@@ -54,6 +55,7 @@ mod update;
 mod version;
 
 pub use alarm::UnreachableVoter;
+use fence::Fence;
 pub use key_rotation::KeyRotationError;
 pub use peer_service::PeerService;
 pub use restore::Restore;
@@ -63,6 +65,7 @@ pub use restore::Restore;
 #[derive(Clone)]
 pub struct Store {
     inner: Arc<Inner>,
+    fence: Fence,
 }
 
 pub(crate) struct Inner {
@@ -230,7 +233,7 @@ impl Store {
         let inner = Arc::new(inner);
         let placement = leader_placement::run(Arc::downgrade(&inner));
         supervisor.spawn("store-leader-placement", placement);
-        Ok(Self { inner })
+        Ok(Self::unfenced(inner))
     }
 
     /// Commits a proposal. May be called on any node; a follower forwards it to the leader. Returns
@@ -285,7 +288,7 @@ impl Store {
             )));
         }
         let deadline = Instant::now() + self.inner.request_timeout;
-        let (index, result) = self.inner.propose(&encrypted, deadline).await?;
+        let (index, result) = self.inner.propose(&encrypted, self.fence, deadline).await?;
         let applied = self.inner.wait_until_applied(index + 1, deadline).await;
         if result.is_ok() && !applied {
             return Err(Error::Unknown(
@@ -308,7 +311,7 @@ impl Store {
             // Raft waits for the disk, so this node may not even know the leader.
             self.inner.check_disk()?;
         }
-        let read_index = self.inner.read_index(deadline).await;
+        let read_index = self.inner.read_index(self.fence, deadline).await;
         let read_index = read_index.inspect_err(|_| metrics::record_read_failure())?;
         if is_follower && *self.inner.applied.borrow() < read_index {
             self.inner.check_disk()?;
@@ -410,8 +413,9 @@ impl Store {
 
     /// Returns whether this node considers itself the leader. It may have just been deposed, so an
     /// action that must not happen twice needs a precondition in its proposal.
+    /// Always false for a handle from [`Store::without_leader`].
     pub fn is_leader(&self) -> bool {
-        self.inner.members.borrow().is_leader()
+        !matches!(self.fence, Fence::NoLeader) && self.inner.members.borrow().is_leader()
     }
 
     /// Uses new peer connections from now on. Call this after the node's certificate changes.

@@ -29,7 +29,7 @@ use crate::raft::network::Network;
 use crate::raft::runtime::seeded;
 use crate::raft::snapshot::SnapshotStore;
 use crate::raft::state_machine::StateMachine;
-use crate::raft::types::{Entry, Peer, Raft, Vote, log_id};
+use crate::raft::types::{Entry, LogId, Peer, Raft, Vote, log_id};
 use crate::sim::failpoint;
 use crate::supervisor::StoreSupervisor;
 use crate::watch::{RetentionLimits, WatchHub};
@@ -108,6 +108,9 @@ pub(crate) async fn open(
         .map_err(|error| OpenError::from_io(&log_path, &error))?;
     if log.is_new() && !config.join {
         bootstrap(&mut log, config).await?;
+    }
+    if config.force_new_cluster {
+        remove_other_members(&mut log, config).await?;
     }
     let watch_hub = WatchHub::new(RetentionLimits {
         max_batches: failpoint::retention(config.history_max_batches),
@@ -314,6 +317,25 @@ async fn bootstrap(log: &mut LogStore, config: &StoreConfig) -> Result<(), OpenE
     let entry = Entry {
         log_id: log_id(0, 0, 0),
         payload: EntryPayload::Membership(members.collect::<BTreeMap<u64, Peer>>().into()),
+    };
+    let appended = log.blocking_append([entry]).await;
+    appended.map_err(|error| OpenError::Raft(error.to_string()))
+}
+
+/// Appends a membership of only this node, which takes effect without a quorum of the previous one.
+async fn remove_other_members(log: &mut LogStore, config: &StoreConfig) -> Result<(), OpenError> {
+    let (_, Some(last)) = log.log_reader().vote_and_last_log_id() else {
+        return Err(OpenError::Config(
+            "this node has no data for a new cluster: use another node".into(),
+        ));
+    };
+    let local = Peer {
+        name: config.name.clone(),
+        address: config.address.clone(),
+    };
+    let entry = Entry {
+        log_id: LogId::new(last.leader_id, last.index + 1),
+        payload: EntryPayload::Membership(BTreeMap::from([(config.node_id, local)]).into()),
     };
     let appended = log.blocking_append([entry]).await;
     appended.map_err(|error| OpenError::Raft(error.to_string()))

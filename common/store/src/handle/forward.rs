@@ -10,6 +10,7 @@ use crate::cluster::peer::rpc::RpcError;
 use crate::cluster::status::StopReason;
 use crate::error::Error;
 use crate::handle::Inner;
+use crate::handle::fence::Fence;
 use crate::raft::types::{EncryptedCommand, Peer};
 use crate::state::command::Committed;
 
@@ -20,10 +21,11 @@ impl Inner {
     pub(super) async fn propose(
         &self,
         command: &EncryptedCommand,
+        fence: Fence,
         deadline: Instant,
     ) -> Result<(u64, Result<Committed, Error>), Error> {
         loop {
-            let leader = self.wait_for_leader(deadline).await?;
+            let leader = self.leader_for(fence, deadline).await?;
             let proposed = if leader.id == self.local_id {
                 let remaining = deadline - Instant::now();
                 self.batcher.propose(command.clone(), remaining).await
@@ -76,7 +78,7 @@ impl Inner {
         }
     }
 
-    pub(super) async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
+    pub(super) async fn read_index(&self, fence: Fence, deadline: Instant) -> Result<u64, Error> {
         #[cfg(feature = "mutants")]
         if crate::sim::mutants::is_active(crate::sim::mutants::Mutant::ReadWithoutLeadership)
             && self.raft.is_leader()
@@ -84,7 +86,7 @@ impl Inner {
             return Ok(*self.applied.borrow());
         }
         loop {
-            let leader = self.wait_for_leader(deadline).await?;
+            let leader = self.leader_for(fence, deadline).await?;
             let peer = to_peer(&leader);
             let request = async {
                 if leader.id == self.local_id {

@@ -23,7 +23,7 @@ const UNREACHABLE_TIMEOUTS: u32 = 2;
 /// Runs until the store stops.
 pub(super) async fn run(inner: Weak<Inner>) {
     loop {
-        let Some(store) = inner.upgrade().map(|inner| Store { inner }) else {
+        let Some(store) = inner.upgrade().map(Store::unfenced) else {
             return;
         };
         if *store.inner.stop_reason.borrow() != StopReason::Running {

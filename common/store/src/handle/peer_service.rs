@@ -68,7 +68,7 @@ impl PeerService {
             )));
         }
         let inner = self.store.upgrade().ok_or_else(stopped)?;
-        Ok(Store { inner })
+        Ok(Store::unfenced(inner))
     }
 
     /// Handles one RPC that is addressed to node `target`.
@@ -99,7 +99,7 @@ impl RaftPeer for PeerService {
         &self,
         request: Request<Streaming<pb::RaftRequest>>,
     ) -> Result<Response<Self::AppendStreamStream>, Status> {
-        let Store { inner } = self.store(self.local_id)?;
+        let Store { inner, .. } = self.store(self.local_id)?;
         let mut stop_rx = inner.stop_tx.subscribe();
         // The first request that fails ends the stream, after the responses to the earlier ones.
         let failure = Arc::new(OnceLock::new());

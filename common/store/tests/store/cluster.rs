@@ -400,3 +400,34 @@ async fn restarted_node_becomes_active_under_write_load() {
         writer.await.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_of_deposed_leader_is_not_forwarded() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    let (store, fenced) = eventually("a write in the leader's term", async || {
+        let store = cluster.store(cluster.leader().await);
+        let term = store.members().borrow().term;
+        let fenced = store.for_term(term);
+        fenced.propose(put("early", "1")).await.ok()?;
+        Some((store, fenced))
+    })
+    .await;
+    let before = store.members().borrow().clone();
+    let successor = before
+        .nodes
+        .iter()
+        .find(|node| node.id != before.local_id)
+        .unwrap();
+    eventually("another node leads", async || {
+        let _ = store.transfer_leader(successor.id).await;
+        store.members().borrow().term > before.term
+    })
+    .await;
+    for handle in [fenced, store.without_leader()] {
+        let late = handle.propose(put("late", "1")).await;
+        assert!(matches!(late, Err(Error::Retry { .. })), "{late:?}");
+        assert!(handle.linearizable().await.is_err());
+    }
+    write_with_retry(&store, put("forwarded", "1")).await;
+    assert!(store.view().get(&key("late")).is_none());
+}

@@ -133,7 +133,9 @@ async fn entry_of_newer_version_stops_node_and_prevents_restart() {
         let command = codec::encode(&command).unwrap();
         let command = store.inner.keys.encrypt(b"command", &command).unwrap();
         let command = EncryptedCommand::from_bytes(command.into());
-        let proposed = store.inner.propose(&command, Instant::now() + DEADLINE);
+        let proposed = store
+            .inner
+            .propose(&command, store.fence, Instant::now() + DEADLINE);
         assert!(proposed.await.is_err());
         let stopped = timeout(DEADLINE, store.stopped()).await.unwrap();
         let Some(Error::Stopped(reason)) = stopped else {
