@@ -93,6 +93,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Zone {{ $labels.zone }} is disconnected from the global control plane and is serving its last synced configuration'
+      - alert: ToriiZoneNodeUnreachable
+        expr: max by (job, namespace) (torii_global_unreachable_zone_nodes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} nodes of zones are unreachable, and another failure may stop all changes to their zone'
       - alert: ToriiGlobalFenced
         expr: torii_zone_global_fenced == 1
         for: 1m

@@ -312,11 +312,7 @@ impl GlobalFlags {
         };
         let heartbeat = self.heartbeat_interval.or(file.heartbeat_interval);
         let election = self.election_timeout.or(file.election_timeout);
-        let defaults = RaftTimeouts::default();
-        let raft_timeouts = RaftTimeouts::new(
-            heartbeat.map_or_else(|| defaults.heartbeat(), |interval| interval.0),
-            election.map_or_else(|| defaults.election(), |timeout| timeout.0),
-        )?;
+        let raft_timeouts = torii_cluster::store::timeouts(heartbeat, election)?;
         Ok(GlobalConfig {
             backups,
             history,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use torii_api::admin::{expiry, last_backup, problems};
 use torii_api::status;
+use torii_api_types::status::ReportedZone;
 use torii_telemetry::metrics::{Description, Type};
 
 const SYNC_DURATION: &str = "torii_kds_sync_duration_seconds";
@@ -12,6 +13,7 @@ const DIGEST_MISMATCHES: &str = "torii_kds_digest_mismatches_total";
 const SYNCS_WAITING: &str = "torii_kds_initial_syncs_waiting";
 const SYNCS_RUNNING: &str = "torii_kds_initial_syncs_running";
 const SYNCS_OVERDUE: &str = "torii_kds_initial_syncs_overdue_total";
+const UNREACHABLE_ZONE_NODES: &str = "torii_global_unreachable_zone_nodes";
 const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 
 /// Descriptions of all metrics of this crate.
@@ -60,6 +62,11 @@ const DESCRIPTIONS: &[Description] = &[
         Type::Gauge,
         "Number of zone names allowed to connect without a token.",
     ),
+    Description::new(
+        UNREACHABLE_ZONE_NODES,
+        Type::Gauge,
+        "Number of nodes that the leaders of connected zones cannot reach. See `torii status` for details.",
+    ),
 ];
 
 /// Registers the descriptions of a node's metrics with the recorder.
@@ -102,6 +109,13 @@ impl InitialSyncMetrics {
             overdue: metrics::counter!(SYNCS_OVERDUE, "direction" => direction),
         }
     }
+}
+
+/// Records how many nodes the zones have lost.
+pub(crate) fn set_unreachable_zone_nodes(zones: &[ReportedZone]) {
+    let nodes = zones.iter().flat_map(|zone| &zone.nodes);
+    let count = nodes.filter(|node| node.reachable == Some(false)).count();
+    metrics::gauge!(UNREACHABLE_ZONE_NODES).set(count as f64);
 }
 
 /// Records the number of zone names allowed to connect without a token.

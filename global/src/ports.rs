@@ -9,8 +9,8 @@ use tonic::service::Routes;
 
 use torii_auth::tls::{CertificateFiles, ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_cluster::members::Members;
-use torii_cluster::peers::{self, PEER_PORT};
 use torii_cluster::port::{self, PeerPort};
+use torii_cluster::{ClusterKind, peers};
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
@@ -58,7 +58,13 @@ impl GlobalPorts {
         multi_node: bool,
     ) -> Result<Self, BindError> {
         let with_port = |port| SocketAddr::new(address, port);
-        let peers = match bind(with_port(PEER_PORT), "Raft and peer services", "--address").await {
+        let peers = match bind(
+            with_port(ClusterKind::Global.peer_port()),
+            "Raft and peer services",
+            "--address",
+        )
+        .await
+        {
             Err(error) if !multi_node => {
                 tracing::warn!(%error, "failed to bind the peer port; other nodes cannot join");
                 None

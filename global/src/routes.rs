@@ -20,6 +20,7 @@ use torii_api_types::status as document;
 use torii_api_types::status::{ControlPlaneRole, SecretPlacement, Status, ZoneKind};
 use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_auth::tls::CertificateFiles;
+use torii_cluster::ClusterKind;
 use torii_cluster::ca_state;
 use torii_cluster::members;
 use torii_cluster::status::{
@@ -71,7 +72,7 @@ pub(crate) fn global_routes() -> Routes {
     routes()
         .merge(crate::adoption::routes())
         .merge(restore::routes())
-        .merge(members::routes())
+        .merge(members::routes(ClusterKind::Global))
         .merge(inspect::routes())
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
@@ -274,6 +275,7 @@ impl StatusSource for GlobalRouteState {
             })
             .collect();
         let mut zones = self.zones();
+        crate::metrics::set_unreachable_zone_nodes(&zones);
         for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
             name_remote_ingress(problem, &view);
         }

@@ -4,6 +4,8 @@
 //! This is the only module of the crate that defines defaults or reads the environment (through
 //! clap).
 
+mod raft;
+
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -16,7 +18,10 @@ use torii_audit::AuditConfig;
 use torii_issuers::{InvalidNetwork, TenantNetworks};
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
+use torii_store::InvalidRaftTimeouts;
 use torii_vip::{VipCidrError, VipCidrs};
+
+pub use raft::RaftConfig;
 
 /// Default port for bootstrap and ADS.
 pub const DATAPLANE_PORT: u16 = 5678;
@@ -88,6 +93,25 @@ pub struct ZoneFlags {
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// Open the peer port 5696, so that further nodes can join this zone. Only needed once, on the
+    /// first node [default: false]
+    #[arg(long, env = "TORII_ZONE_RAFT", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub raft: Option<bool>,
+    /// REST address of a node of the zone to join. Requires --join-token-file. Only needed on the
+    /// first start
+    #[arg(long, env = "TORII_ZONE_JOIN", value_name = "HOST[:PORT]")]
+    pub join: Option<String>,
+    /// File with the join token that `torii zone members add` issued for this node
+    #[arg(long, env = "TORII_ZONE_JOIN_TOKEN_FILE", value_name = "FILE")]
+    pub join_token_file: Option<PathBuf>,
+    /// Interval between Raft heartbeats, which must exceed the round-trip time between nodes. Use
+    /// the same value on all nodes [default: 500ms]
+    #[arg(long, env = "TORII_ZONE_HEARTBEAT_INTERVAL", value_name = "DURATION")]
+    pub heartbeat_interval: Option<DurationArg>,
+    /// Time after which a leader without contact to a majority is replaced, at least four heartbeat
+    /// intervals. Use the same value on all nodes [default: 2s]
+    #[arg(long, env = "TORII_ZONE_ELECTION_TIMEOUT", value_name = "DURATION")]
+    pub election_timeout: Option<DurationArg>,
     /// File that receives audit events as JSON lines, or `-` for standard output [default:
     /// `audit.log` in the data directory]
     #[arg(long, env = "TORII_ZONE_AUDIT_LOG", value_name = "FILE")]
@@ -99,10 +123,14 @@ pub struct ZoneFlags {
     /// Number of rotated audit files to keep [default: 4]
     #[arg(long, env = "TORII_ZONE_AUDIT_LOG_MAX_BACKUPS", value_name = "NUMBER")]
     pub audit_log_max_backups: Option<u16>,
-    /// IP address to listen on. Does not apply to diagnostics (see --diagnostics-address) or --http
-    /// [default: 127.0.0.1]
+    /// IP address to advertise and listen on. Does not apply to diagnostics (see --diagnostics-address)
+    /// or --http [default: the node's address as a member, or 127.0.0.1]
     #[arg(long, env = "TORII_ZONE_ADDRESS", value_name = "IP")]
     pub address: Option<IpAddr>,
+    /// Bind address, if different from the advertised --address, e.g. 0.0.0.0 behind a stable
+    /// virtual IP
+    #[arg(long, env = "TORII_ZONE_LISTEN_ADDRESS", value_name = "IP")]
+    pub listen_address: Option<IpAddr>,
     /// Additional DNS names or IP addresses for the zone's serving certificate
     #[arg(
         long,
@@ -237,6 +265,8 @@ pub struct ZoneConfig {
     pub wait_for_token_file: bool,
     /// Data directory.
     pub data_dir: PathBuf,
+    /// How this node forms a cluster with others.
+    pub raft: RaftConfig,
     /// Destination of audit events.
     pub audit: AuditConfig,
     /// IP address of the data plane and REST listeners.
@@ -334,6 +364,9 @@ pub enum ZoneConfigError {
     /// The zone token would be sent over the network unencrypted.
     #[error("invalid global address {0:?}: the zone token would be sent unencrypted. Use grpcs://")]
     PlaintextGlobalAddress(String),
+    /// Invalid `--heartbeat-interval` or `--election-timeout` value.
+    #[error("--heartbeat-interval and --election-timeout: {0}")]
+    Timeouts(#[from] InvalidRaftTimeouts),
     /// A VIP CIDR is invalid.
     #[error("invalid --vip-cidr: {0}")]
     InvalidVipCidr(#[from] VipCidrError),
@@ -355,6 +388,7 @@ impl ZoneFlags {
     /// Fails if a required setting is missing or a value is invalid.
     pub fn resolve(self) -> Result<ZoneConfig, ZoneConfigError> {
         let file: Self = settings::read(self.config.as_deref())?;
+        let raft = RaftConfig::resolve(&self, &file)?;
         let name = self
             .name
             .or(file.name)
@@ -372,9 +406,16 @@ impl ZoneFlags {
             globals.push(DEFAULT_GLOBAL_ADDRESS.to_owned());
         }
         let address = self
-            .address
-            .or(file.address)
+            .listen_address
+            .or(file.listen_address)
+            .or(raft.address)
             .unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let mut san = settings::flags_or_file(self.san, file.san);
+        if let Some(advertised) = raft.address
+            && advertised != address
+        {
+            san.push(advertised.to_string());
+        }
         let diagnostics = self.diagnostics_address.or(file.diagnostics_address);
         let diagnostics = SocketAddr::new(
             diagnostics.unwrap_or_else(|| settings::loopback(address)),
@@ -419,7 +460,8 @@ impl ZoneFlags {
             ),
             data_dir,
             address,
-            san: settings::flags_or_file(self.san, file.san),
+            san,
+            raft,
             dataplane_port: self
                 .dataplane_port
                 .or(file.dataplane_port)
@@ -480,7 +522,7 @@ pub fn is_zone_name(name: &str) -> bool {
         && !name.ends_with('-')
 }
 
-fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
+pub(crate) fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
     let invalid = || ZoneConfigError::InvalidGlobalAddress(url.to_owned());
     let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
     let tls = match scheme {

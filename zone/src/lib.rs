@@ -6,6 +6,7 @@
 //! `torii-ads` orders xDS updates.
 
 mod api;
+mod cluster;
 pub mod config;
 mod cross_zone;
 mod engine;
@@ -28,6 +29,7 @@ mod testing;
 mod traffic;
 
 pub use api::routes::openapi;
+pub use cluster::{ZoneClusterError, force_new_cluster};
 pub use cross_zone::vip_cidr::ZoneVipCidrError;
 pub use metrics::describe as describe_metrics;
 pub use pki::identity::{IdentityError, ZoneAdminCredentials};

@@ -20,6 +20,16 @@ const FENCED: &str = "torii_zone_global_fenced";
 const DIGEST_MISMATCHES: &str = "torii_zone_global_digest_mismatches_total";
 const REVISION: &str = "torii_zone_global_revision";
 
+/// Prefixes of the metrics that only a node with an engine keeps up to date.
+pub(crate) const ENGINE_METRICS: &[&str] = &[
+    "torii_zone_",
+    "torii_reconciler_",
+    expiry::METRIC,
+    problems::METRIC,
+    status::METRIC,
+    status::HOSTNAME_METRIC,
+];
+
 /// Descriptions of this module's metrics.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),

@@ -20,6 +20,7 @@ use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
 
+use crate::cluster::routing::{CurrentRouters, Port};
 use crate::config::{HTTP_PORT, ZoneConfig};
 
 /// The bound listeners of a zone.
@@ -29,7 +30,6 @@ pub(crate) struct ZonePorts {
     /// The data plane port on `::1`, which Envoy tries first for `localhost`.
     dataplane_v6: Option<TcpListener>,
     api: TcpListener,
-    plaintext: PlaintextListeners,
 }
 
 /// The router for each listener.
@@ -38,14 +38,17 @@ pub(crate) struct ZoneRouters {
     pub(crate) api: Router,
     pub(crate) diagnostics: Router,
     pub(crate) http: Router,
+    /// Whether they also answer the requests that other nodes forward. Those of a node without a quorum
+    /// do, because Raft can have a leader that cannot commit, as when all disks are full.
+    pub(crate) runs_engine: bool,
 }
 
 impl ZonePorts {
-    /// Binds all listeners.
+    /// Binds all listeners. Those without TLS can be served before the node has the zone's CA.
     ///
     /// # Errors
     /// Fails if a port cannot be bound.
-    pub(crate) async fn bind(config: &ZoneConfig) -> Result<Self, BindError> {
+    pub(crate) async fn bind(config: &ZoneConfig) -> Result<(Self, PlaintextListeners), BindError> {
         let socket_addr = |port| SocketAddr::new(config.address, port);
         let dataplane = socket_addr(config.dataplane_port);
         let loopback = SocketAddr::new(settings::loopback(config.address), HTTP_PORT);
@@ -59,12 +62,15 @@ impl ZonePorts {
         } else {
             None
         };
-        Ok(Self {
+        let ports = Self {
             dataplane,
             dataplane_v6,
             api: bind(socket_addr(config.api_port), "the REST API", "--api-port").await?,
-            plaintext: PlaintextListeners::bind(config.diagnostics, http).await?,
-        })
+        };
+        Ok((
+            ports,
+            PlaintextListeners::bind(config.diagnostics, http).await?,
+        ))
     }
 
     /// Spawns a server task for each listener. The REST port also presents `api_certificate`.
@@ -74,17 +80,19 @@ impl ZonePorts {
         tls: &Arc<ServerConfig>,
         dataplane_tls: &Arc<ServerConfig>,
         api_certificate: Option<&CertificateFiles>,
-        routers: ZoneRouters,
+        routers: &CurrentRouters,
     ) {
         let stop = || tasks.shutdown().token();
-        let dataplane = routers.dataplane.layer(map_request(require_end_of_stream));
+        let dataplane = routers
+            .router(Port::Dataplane)
+            .layer(map_request(require_end_of_stream));
         let v6 = self
             .dataplane_v6
             .map(|listener| ("dataplane", listener, dataplane_tls, dataplane.clone()));
         let api_tls = api_certificate.map_or_else(|| Arc::clone(tls), |files| files.add_to(tls));
         let secure = [
             ("dataplane", self.dataplane, dataplane_tls, dataplane),
-            ("api", self.api, &api_tls, routers.api),
+            ("api", self.api, &api_tls, routers.router(Port::Api)),
         ];
         for (name, listener, tls, router) in secure.into_iter().chain(v6) {
             let mut options = ServeOptions::new(name);
@@ -95,8 +103,6 @@ impl ZonePorts {
             let serving = serve_tls(listener, Arc::clone(tls), router, stop(), options);
             tasks.spawn(format!("port {name}"), TaskRule::ESSENTIAL, serving);
         }
-        self.plaintext
-            .serve(tasks, routers.diagnostics, routers.http);
     }
 }
 
@@ -104,7 +110,7 @@ impl ZonePorts {
 ///
 /// When its keepalive times out, hyper 1.12 ends the bodies of the connection without an error. A
 /// frozen or unreachable proxy would then look like one that shut down, and be deregistered.
-async fn require_end_of_stream(request: Request) -> Request {
+pub(crate) async fn require_end_of_stream(request: Request) -> Request {
     if request.version() != Version::HTTP_2 {
         return request;
     }

@@ -2,9 +2,14 @@
 
 mod issuers;
 mod kuma_import;
+mod node;
+mod roles;
 mod stream_gates;
+#[cfg(test)]
+mod tests;
 mod token_file;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,16 +23,13 @@ use torii_api::admin::expiry::{self, ExpiringCredential};
 use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
+use torii_api::rest_certificate::RestCertificateError;
 use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
-use torii_api::{
-    Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
-};
+use torii_api::{Api, OidcConfigError, ServerInfo, TokenKeys, router_with};
 use torii_audit::{AuditLog, Via};
-use torii_auth::keys::SigningKey;
 use torii_auth::tls::CertificateFiles;
-use torii_auth::token::{self, TokenFileError};
+use torii_auth::token::TokenFileError;
 use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
@@ -36,21 +38,20 @@ use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
 use torii_runtime::grpc_limits::limit_streams;
 use torii_runtime::{
-    BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock, core_dumps,
-    fd_limit,
+    BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock,
 };
-use torii_store::{OpenError, Store, StoreConfig};
+use torii_store::{OpenError, Store};
 use torii_telemetry::diagnostics;
-use torii_telemetry::metrics::{Metrics, MetricsError};
-use torii_transparent_proxy::HostInfo;
+use torii_telemetry::metrics::MetricsError;
 
 use crate::api::access::ZoneAccess;
 use crate::api::plan::ZonePlanner;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::api::routes::{self, ZoneRouteState};
+use crate::cluster::{self, ZoneClusterError};
 use crate::config::ZoneConfig;
 use crate::cross_zone::ingress::AdvertisedServices;
-use crate::cross_zone::vip_cidr::{self, ZoneVipCidrError};
+use crate::cross_zone::vip_cidr::ZoneVipCidrError;
 use crate::engine::Engine;
 use crate::engine::last_known_good::{self, LastKnownGood};
 use crate::engine::resolver;
@@ -61,8 +62,8 @@ use crate::health::hds::HdsService;
 use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
-use crate::pki::identity::{self, IdentityError, ZoneAdminCredentials, ZoneIdentity};
-use crate::ports::{ZonePorts, ZoneRouters};
+use crate::pki::identity::{IdentityError, ZoneIdentity};
+use crate::ports::ZoneRouters;
 use crate::proxies::admin_stream::{AdminStreamService, AdminStreams};
 use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
 use crate::proxies::attestation::AttestationTokens;
@@ -80,11 +81,13 @@ use crate::reconcilers::mesh_services::MeshServiceReconciler;
 use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::rollouts::RolloutRunner;
-use crate::storage::local_state::{self, LocalStateError};
+use crate::storage::local_state::LocalStateError;
 use crate::storage::replica;
 use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
 pub use kuma_import::KUMA_IMPORT_SECRET;
-use stream_gates::refuse_until_ready;
+use node::Node;
+pub use node::run;
+use stream_gates::{pause_periodically, refuse_until_ready};
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -113,6 +116,9 @@ pub enum ZoneStartError {
     /// Zone-only state could not be restored.
     #[error(transparent)]
     LocalState(#[from] LocalStateError),
+    /// The node could not take part in its cluster.
+    #[error(transparent)]
+    Cluster(#[from] ZoneClusterError),
     /// The VIP CIDRs could not be applied.
     #[error(transparent)]
     VipCidr(#[from] ZoneVipCidrError),
@@ -121,114 +127,56 @@ pub enum ZoneStartError {
     Metrics(#[from] MetricsError),
 }
 
-/// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
-/// credentials if they are still current.
-///
-/// # Errors
-/// Fails if the zone cannot start. A component that fails later stops the process through
-/// `shutdown`.
-pub async fn run(
-    config: ZoneConfig,
-    shutdown: Shutdown,
-    on_credentials: impl FnOnce(&ZoneAdminCredentials),
-) -> Result<(), ZoneStartError> {
-    fd_limit::raise_limit();
-    core_dumps::disable();
-    let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
-    let api_certificate = rest_certificate::load(
-        config.api_cert_file.as_deref(),
-        config.api_key_file.as_deref(),
-        &config.san,
-    )?;
-    let config = Arc::new(config);
-    let telemetry = Metrics::install(&[("role", "zone"), ("zone", &config.name)])?;
-    metrics::describe();
+/// Starts the engine and the components around it, which run as long as `tasks`. Unless `is_leader`,
+/// they only serve what `store` has.
+fn serve(
+    node: &Node,
+    config: &Arc<ZoneConfig>,
+    store: &Store,
+    tasks: &Tasks,
+    is_leader: bool,
+) -> ZoneRouters {
+    let Node {
+        identity,
+        oidc_providers,
+        api_certificate,
+        telemetry,
+        ..
+    } = node;
+    let shutdown = tasks.shutdown();
     // The engine sets this gauge only when the problems change.
     metrics::set_unhealthy_endpoints(0);
-
-    // Bind first, so that a port conflict is reported before anything else happens.
-    let ports = ZonePorts::bind(&config).await?;
-    let identity = identity::load_identity(&config, clock::now())?;
-    let store_dir = config.data_dir.join("store");
-    // On first start there is no cached configuration to serve, so fail fast on a bad token file.
-    if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
-        if config.wait_for_token_file {
-            // Use the time for the keys of user tokens and of the first dataplane token.
-            SigningKey::prepare(2);
-        } else {
-            token::from_file(path)?;
-        }
-    }
-    let store_config = StoreConfig {
-        is_user_kind: torii_resource::registry::is_user_kind,
-        history_share: torii_resource::tenancy::history_share,
-        ..StoreConfig::single(&config.name, store_dir)
-    };
-    let store = Store::open(store_config, None).await?;
-    // A zone with cached configuration starts even with a bad token file. The file is read again on
-    // every connection.
-    if let Some(path) = config
-        .token_file
-        .as_ref()
-        .filter(|_| !replica::has_synced(&store.view()))
-    {
-        let checked = tokio::select! {
-            checked = token_file::check(path, config.wait_for_token_file) => checked.err().map(Err),
-            _ = shutdown.stopping() => Some(Ok(())),
-        };
-        if let Some(exit) = checked {
-            store.shutdown().await;
-            return Ok(exit?);
-        }
-    }
-    let restored = local_state::restore(&store, &config.data_dir).await?;
-    let networks = HostInfo::detect_networks();
-    if let Err(error) = vip_cidr::apply(&config, &store, &networks, restored, clock::now()).await {
-        store.shutdown().await;
-        return Err(error.into());
-    }
-    let credentials = identity::admin_credentials(&config, &identity.ca_pem, &store, clock::now());
-    if let Some(credentials) = credentials.await? {
-        on_credentials(&credentials);
-    }
-
-    let tasks = Tasks::new(shutdown.clone());
-    let save_local_state = local_state::run(store.clone(), config.data_dir.clone());
-    tasks.spawn_loop("local state file", save_local_state);
-    oidc_providers.spawn_discovery(&tasks);
-    if let Some(files) = api_certificate.clone() {
-        CertificateRole::Rest.spawn_reload(&tasks, files);
-    }
-    if let Some(files) = identity.kuma_certificate.clone() {
-        CertificateRole::Kuma.spawn_reload(&tasks, files);
-    }
+    metrics::set_connected(false);
     let readiness = Readiness::new();
-    let components = Components::new(&config, &identity, store.clone(), &tasks, &readiness);
-    tasks.spawn_loop(
-        "metrics maintenance",
-        telemetry.clone().drain_histograms(shutdown.token()),
-    );
-    let (tls, dataplane_tls) = (identity.tls.clone(), identity.dataplane_tls.clone());
+    let components = Components::new(config, node, store.clone(), is_leader, tasks, &readiness);
     let expiry_tx = watch::Sender::default();
     let certificates = expiry_tx.subscribe();
     tasks.spawn_loop(
         "certificate expiry",
         expiry::watch_certificates(store.clone(), expiry_tx),
     );
-    let route_state = components.route_state(&identity, certificates, api_certificate.clone());
+    let route_state = components.route_state(identity, certificates, api_certificate.clone());
     let evaluator = StatusEvaluator::new(Arc::<ZoneRouteState>::clone(&route_state));
+    tasks.spawn(
+        "status metrics",
+        TaskRule::ESSENTIAL,
+        reset_metrics(evaluator.clone(), shutdown.clone()),
+    );
     let planner = torii_api::Planner::new(route_state.queries.planner.clone());
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
-        let routes =
+        let mut routes =
             routes::zone_routes().with_extension(ProxyQueries::new(route_state.queries.clone()));
+        if let Some(cluster) = &node.cluster {
+            routes = routes.with_extension(cluster.members.clone());
+        }
         routes
             .with_extension(Arc::clone(&route_state))
             .with_extension(evaluator.clone())
             .with_extension(insight_source)
     };
     let api = components
-        .api(&shutdown)
+        .api(shutdown)
         .with_planner(planner)
         .with_oidc_providers(oidc_providers.clone());
     let reports = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
@@ -248,18 +196,20 @@ pub async fn run(
         .with_providers(oidc_providers.list())
         .watching(route_state.inventory.changes())
         .watching(store.disk())
+        .watching(store.peer_disks())
         .watching(route_state.queries.engine.status())
         .watching(route_state.kds_status.subscribe());
-    let routers = ZoneRouters {
-        dataplane: components.dataplane_router(identity, readiness.clone(), &shutdown),
+    ZoneRouters {
+        runs_engine: true,
+        dataplane: components.dataplane_router(identity.clone(), readiness.clone(), shutdown),
         http: console.serve_with(router_with(plain, zone_routes())),
         api: console.serve_with(router_with(api, zone_routes())),
         diagnostics: diagnostics::router(readiness, {
-            let evaluator = evaluator.clone();
             let traffic = components.kds_client.traffic.clone();
             let resolved = route_state.queries.engine.resolved_statuses();
             let zone = config.name.clone();
             telemetry
+                .clone()
                 .with_collector(move || evaluator.record_metrics())
                 .with_text(move |text| {
                     traffic.write_metrics(text);
@@ -267,24 +217,12 @@ pub async fn run(
                     statuses.write_budget_metrics(&zone, text);
                 })
         }),
-    };
-    let api_certificate = api_certificate.as_deref();
-    ports.serve(&tasks, &tls, &dataplane_tls, api_certificate, routers);
-
-    tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
-    tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");
-    shutdown.stopping().await;
-    // Stop streams and requests before the store that they use.
-    tasks.join(SHUTDOWN_TIMEOUT).await;
-    components.audit_log.close().await;
-    // Save what the last requests wrote.
-    local_state::save(&store.view(), &config.data_dir);
-    store.shutdown().await;
-    Ok(())
+    }
 }
 
 /// The shared components from which the zone's routes and services are built.
 struct Components {
+    is_leader: bool,
     kds_client: KdsClient,
     snapshots: SnapshotCache,
     status_table: ProxyStatusTable,
@@ -300,11 +238,13 @@ impl Components {
     /// Creates the components and spawns their tasks.
     fn new(
         config: &Arc<ZoneConfig>,
-        identity: &ZoneIdentity,
+        node: &Node,
         store: Store,
+        is_leader: bool,
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
+        let identity = &node.identity;
         let snapshots = SnapshotCache::new(config.traffic_samples);
         let certificates = ProxyCertificates::new(clock::now);
         let endpoint_health = EndpointHealthTracker::new(config.load_report_interval);
@@ -360,10 +300,6 @@ impl Components {
             status_table.clone(),
             certificates,
         );
-        tasks.spawn_loop(
-            "expected proxies",
-            expected::run(store.clone(), handle.status()),
-        );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let (proxies, snapshot_cache) = (status_table.clone(), snapshots.clone());
         let gateway_api =
@@ -400,7 +336,6 @@ impl Components {
             inventory: inventory.clone(),
             traffic: traffic.by_proxy.clone(),
         };
-        tasks.spawn_loop("rollouts", rollouts.run());
         let dns = DnsChecker {
             tracker: endpoint_health.dns(),
             admin_streams: queries.admin_streams.clone(),
@@ -410,6 +345,11 @@ impl Components {
         };
         tasks.spawn_loop("DNS checks", dns.run());
         let kds_status = KdsClientStatus {
+            error: if is_leader {
+                String::new()
+            } else {
+                "this node of the zone has no quorum".to_owned()
+            },
             awaits_import: config.kuma_certificate.is_some(),
             ..KdsClientStatus::default()
         };
@@ -430,7 +370,9 @@ impl Components {
             rejections: RejectedProxies::default(),
             traffic,
             instance: Arc::new(ZoneInstanceId {
-                instance: server_info.instance_id.clone(),
+                instance: cluster::id(&store.view())
+                    .unwrap_or(&server_info.instance_id)
+                    .to_owned(),
                 data_dir_id: identity.fingerprint.clone(),
                 address: config.address,
             }),
@@ -441,32 +383,25 @@ impl Components {
             persist_tasks: TaskTracker::new(),
             pending_fence: Arc::default(),
         };
-        let keys = TokenKeys::new(&store);
-        let audit_log = AuditLog::open(config.audit.clone(), format!("zone {}", config.name));
-        let admin_socket = admin_socket::serve(
-            config.data_dir.clone(),
-            format!("zone {}", config.name),
-            admin_socket::RestEndpoint {
-                address: (config.address, config.api_port).into(),
-                ca_file: config.data_dir.join(torii_auth::local_ca::CA_CERTIFICATE),
-            },
-            store,
-            keys.clone(),
-            audit_log.clone(),
-        );
-        tasks.spawn("admin socket", TaskRule::OPTIONAL, admin_socket);
         let stop = tasks.shutdown().token();
         tasks.spawn_loop("engine", engine.run(stop.clone()));
         let sync_gate = readiness.register("initial sync");
         tasks.spawn_loop("readiness", update_readiness(kds_client.clone(), sync_gate));
         kuma_import::spawn(tasks, &kds_client, readiness);
-        tasks.spawn_loop("global", kds_client.clone().run(stop));
         let dns = resolver::run(kds_client.store.clone(), kds_client.engine.clone());
         tasks.spawn_loop("DNS resolver", dns);
         let release =
             last_known_good::release_postponed(kds_client.store.clone(), kds_client.engine.clone());
         tasks.spawn_loop("postponed certificates", release);
-        issuers::spawn(tasks, &kds_client, reconcile_status.clone());
+        if is_leader {
+            tasks.spawn_loop("global", kds_client.clone().run(stop));
+            tasks.spawn_loop("rollouts", rollouts.run());
+            tasks.spawn_loop(
+                "expected proxies",
+                expected::run(store, kds_client.engine.status()),
+            );
+            issuers::spawn(tasks, &kds_client, reconcile_status.clone());
+        }
         Self {
             kds_client,
             snapshots,
@@ -475,8 +410,9 @@ impl Components {
             disconnects,
             advertised_services,
             reconcile_status,
-            keys,
-            audit_log,
+            is_leader,
+            keys: node.keys.clone(),
+            audit_log: node.audit_log.clone(),
         }
     }
 
@@ -556,11 +492,11 @@ impl Components {
             // Also start grace periods for registrations recovered from the global, or imported
             // from Kuma.
             let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
-            tokio::spawn(async move {
+            tokio::spawn(shutdown.token().run_until_cancelled_owned(async move {
                 kds_client.wait_until_connected().await;
                 kds_client.wait_for_import().await;
                 admission.start_grace_periods();
-            });
+            }));
         }
         let ads = AdsServer::with_warming_timeout(
             admission.clone(),
@@ -607,6 +543,9 @@ impl Components {
         }
         if may_lack_state {
             streams = refuse_until_ready(streams, readiness, kds_client.status.subscribe());
+        }
+        if !self.is_leader {
+            streams = pause_periodically(streams);
         }
         let router = bootstrap::router(Arc::new(bootstrap), rejections).fallback_service(streams);
         self.audit_log.layer(router, Via::Dataplane)
@@ -678,7 +617,9 @@ async fn update_readiness(kds_client: KdsClient, sync_gate: Blocker) {
     }
 }
 
-/// Waits for the store to stop, and returns an error if it failed.
-async fn wait_for_store(store: Store) -> Result<(), torii_store::Error> {
-    store.stopped().await.map_or(Ok(()), Err)
+/// Keeps the gauges of this role from outlasting it.
+async fn reset_metrics(evaluator: StatusEvaluator, shutdown: Shutdown) -> Result<(), Infallible> {
+    shutdown.stopping().await;
+    evaluator.reset_metrics();
+    Ok(())
 }

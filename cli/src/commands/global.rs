@@ -1,8 +1,10 @@
 //! `torii global`.
 
 use clap::{Args, Subcommand};
+use torii_cluster::ClusterKind;
 
 use crate::commands::admin_token::GlobalAdminToken;
+use crate::commands::members;
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
@@ -12,9 +14,7 @@ mod ca;
 mod compact;
 mod finalize_upgrade;
 pub(super) mod init;
-mod join;
 mod keys;
-mod members;
 mod mesh_ca;
 mod run;
 mod snapshot;
@@ -48,7 +48,7 @@ impl Global {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             GlobalSubcommand::Init(init) => init.run(terminal).await,
-            GlobalSubcommand::Members(members) => members.run(terminal).await,
+            GlobalSubcommand::Members(members) => members.run(ClusterKind::Global, terminal).await,
             GlobalSubcommand::Run(run) => run.run().await,
             GlobalSubcommand::Snapshot(snapshot) => snapshot.run(terminal).await,
             GlobalSubcommand::Keys(keys) => keys.run(terminal).await,

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use torii_api_types::gateway_api::GatewayInZone;
 use torii_api_types::status::{
-    HostnameInZone, HostnameState, NodeDisk, ProxyState, ReportedNode, ReportedProxyType,
-    ReportedZone, Status, product_version,
+    ControlPlaneRole, HostnameInZone, HostnameState, NodeDisk, ProxyState, ReportedNode,
+    ReportedProxyType, ReportedZone, Status, product_version,
 };
 use torii_resource::gateway_api::status::ApiConditionStatus;
 
@@ -21,6 +21,15 @@ pub(crate) fn render(status: &Status, color: bool) -> String {
     sections.push(render_nodes(&status.nodes, color));
     sections.extend(render_raft(status));
     sections.push(render_zones(&status.zones, color));
+    if status.role == ControlPlaneRole::Global {
+        for zone in status.zones.iter().filter(|zone| !zone.nodes.is_empty()) {
+            sections.push(format!(
+                "nodes of zone {}:\n{}",
+                zone.name,
+                render_nodes(&zone.nodes, color)
+            ));
+        }
+    }
     sections.push(render_drains(&status.zones));
     sections.push(render_proxies(&status.zones, color));
     sections.push(render_gateways(&status.gateways, color));

@@ -50,8 +50,15 @@ const NEVER_SUCCEED: [&str; 13] = [
     "startBrowserLogin",
     "startDeviceLogin",
 ];
-/// A zone does not receive the signing key of zone tokens.
-const NEVER_SUCCEED_ON_ZONE: [&str; 1] = ["issueZoneToken"];
+/// A zone does not receive the signing key of zone tokens, and this one runs without `--raft`.
+const NEVER_SUCCEED_ON_ZONE: [&str; 6] = [
+    "issueJoinToken",
+    "issueZoneToken",
+    "joinCluster",
+    "listMembers",
+    "removeMember",
+    "transferLeader",
+];
 /// BackendServices and KubernetesServices stay in their zone. Only a new node can join, which
 /// `members.rs` tests.
 const NEVER_SUCCEED_ON_GLOBAL: [&str; 3] =

@@ -106,7 +106,7 @@ async fn join_token_issues_only_one_certificate() {
     let token = deployment.torii(&add, "").await.unwrap();
     let node = deployment.layout().node_address(0);
     let new_host = || {
-        let joining_node = JoiningNode::new(&token).unwrap();
+        let joining_node = JoiningNode::new(torii_cluster::ClusterKind::Global, &token).unwrap();
         let client = RestClient::new(&ControlPlaneTarget {
             addresses: vec![format!("https://{node}:5682/").parse().unwrap()],
             ca: joining_node.ca().to_owned(),

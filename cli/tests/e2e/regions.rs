@@ -4,11 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use torii_api_types::status::Status;
-use torii_cluster::peers::PEER_PORT;
+use torii_cluster::ClusterKind;
 use torii_local::{LocalDeployment, wait_until};
 use torii_testing::delay_relay::DelayRelay;
 
 use crate::{DEADLINE, without_envoy};
+
+const PEER_PORT: u16 = ClusterKind::Global.peer_port();
 
 /// Restarts the nodes so that they reach each other only through relays.
 async fn separate(

@@ -49,6 +49,10 @@ fn switches() -> Vec<(&'static str, Arg)> {
     let mut switches = Vec::new();
     for server in ["global", "zone", "dp"] {
         for argument in run_command(server).get_arguments() {
+            // An action, which must not happen at every start.
+            if argument.get_id() == "force_new_cluster" {
+                continue;
+            }
             if argument.get_value_parser().type_id() == value_parser!(bool).type_id() {
                 switches.push((server, argument.clone()));
             }
@@ -74,7 +78,10 @@ fn check_switches(variable: Option<bool>) {
                 let argument = suffix.map(|suffix| format!("--{long}{suffix}"));
                 let line = file.map(|value| format!("{long}: {value}"));
                 let config = resolve(server, argument.as_deref(), &line.unwrap_or_default());
-                let config = config.unwrap().replace("Some(", "");
+                let config = config
+                    .unwrap()
+                    .replace("Some(", "")
+                    .replace("RaftConfig { enabled: ", "");
                 assert_eq!(
                     config.contains(&format!(" {field}: true")),
                     flag.or(variable).or(file).unwrap_or(default),

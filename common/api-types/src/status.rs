@@ -223,6 +223,9 @@ pub struct ReportedZone {
     /// Sync error reported by the zone, such as a full disk. Empty while the sync works.
     #[serde(default)]
     pub error: String,
+    /// The nodes of the zone. Empty if it runs without `--raft`, or if its report is not current.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<ReportedNode>,
     /// Proxies of the zone.
     pub proxies: Vec<ReportedProxy>,
     /// Configuration that the zone's gateways cannot serve, or serve differently than its author

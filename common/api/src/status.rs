@@ -188,6 +188,11 @@ impl StatusEvaluator {
         }
     }
 
+    /// Sets the gauges to 0 that another evaluator would not know to reset.
+    pub fn reset_metrics(&self) {
+        self.record_hostnames(Status::default());
+    }
+
     fn record_hostnames(&self, status: Status) {
         let entries = status.hostnames.into_iter();
         let current: BTreeSet<_> = entries

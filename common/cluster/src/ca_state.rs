@@ -19,6 +19,9 @@ use torii_store::View;
 /// new nodes.
 pub const CA_KEY: &str = "cluster-ca-key";
 
+/// Metadata key of the private key (PEM) of a zone's CA, which also signs the certificates of its nodes.
+pub const ZONE_CA_KEY: &str = "cluster/ca-key";
+
 /// The replicated state of a CA rotation. Zones read the trust bundle from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CaRotation {

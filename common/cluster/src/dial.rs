@@ -14,7 +14,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Error};
 
 use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError, reloadable_client_config};
-use torii_store::{Member, PeerTransport, sim::failpoint, tune_endpoint};
+use torii_store::{Member, Node, PeerTransport, sim::failpoint, tune_endpoint};
 
 /// Creates gRPC channels to other nodes. Cheap to clone.
 #[derive(Clone)]
@@ -45,6 +45,14 @@ impl Dialer {
             async move { connect(tls, name, &address).await.map(TokioIo::new) }
         });
         Ok(endpoint.connect_with_connector_lazy(connector))
+    }
+
+    /// Opens a connection to the peer port of `node`.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable, or has no valid certificate for its name.
+    pub async fn connect(&self, node: &Node) -> io::Result<TlsStream<TcpStream>> {
+        connect(Arc::clone(&self.0), node.name.clone(), &node.address).await
     }
 
     /// Returns a store transport that connects through this dialer.

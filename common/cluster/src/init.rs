@@ -15,6 +15,7 @@ use torii_auth::tls::{Ca, CertificateRequest, IssuedCertificate, TlsError};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue};
 use torii_store::StoreKeys;
 
+use crate::ClusterKind;
 use crate::node_dir::{
     BootstrapSecrets, ClusterFile, ClusterMember, KeyPem, NodeDir, NodeDirError, write_file,
 };
@@ -107,6 +108,7 @@ pub fn init(
     for member in members {
         let names = node_sans(&member.name, member.address);
         let cluster = ClusterFile {
+            kind: ClusterKind::Global,
             cluster_id: cluster_id.clone(),
             name: member.name.clone(),
             number: None,
@@ -171,6 +173,7 @@ pub fn init_single_node(
     let members = [member];
     let [member] = &members;
     let cluster = ClusterFile {
+        kind: ClusterKind::Global,
         cluster_id,
         name: member.name.clone(),
         number: None,
@@ -183,6 +186,36 @@ pub fn init_single_node(
         NodeDir::read(path)?,
         Some(admin_credentials(&ca, &members, &secrets)),
     ))
+}
+
+/// Writes the node directory of a zone's first node, which has the name of the zone.
+///
+/// # Errors
+/// Fails if the certificate or the files cannot be created.
+pub fn init_zone_node(
+    path: &Path,
+    member: ClusterMember,
+    ca: &Ca,
+    store_keys: StoreKeys,
+    now: Timestamp,
+) -> Result<(), InitError> {
+    let names = node_sans(&member.name, member.address);
+    let issued = issue_certificate(ca, &member.name, &names, now)?;
+    let node_dir = NodeDir {
+        cluster: ClusterFile {
+            kind: ClusterKind::Zone,
+            cluster_id: member.name.clone(),
+            name: member.name.clone(),
+            number: None,
+            members: vec![member],
+        },
+        bootstrap_secrets: None,
+        ca_pem: ca.certificate_pem().to_owned(),
+        certificate_pem: issued.certificate_pem,
+        key_pem: KeyPem(issued.key_pem),
+        store_keys,
+    };
+    Ok(node_dir.write(path)?)
 }
 
 fn check_unique(members: &[ClusterMember]) -> Result<(), InitError> {

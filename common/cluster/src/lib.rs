@@ -4,9 +4,12 @@
 pub mod ca_state;
 pub mod dial;
 pub mod init;
+mod kind;
 pub mod members;
 pub mod node_dir;
 pub mod peers;
 pub mod port;
 pub mod status;
 pub mod store;
+
+pub use kind::ClusterKind;

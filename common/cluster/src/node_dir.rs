@@ -21,6 +21,8 @@ use torii_auth::tls::{
 };
 use torii_store::StoreKeys;
 
+use crate::ClusterKind;
+
 const CLUSTER_FILE: &str = "cluster.yaml";
 const BOOTSTRAP_SECRETS_FILE: &str = "seed.yaml";
 const CERTIFICATE_FILE: &str = "node.crt";
@@ -33,7 +35,10 @@ const STORE_KEYS_FILE: &str = "store.keys";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ClusterFile {
-    /// Cluster ID. Zones use it to recognize their global control plane.
+    /// The control plane that the cluster runs. Earlier versions reject this key, and know only one kind.
+    #[serde(default, skip_serializing_if = "ClusterKind::is_global")]
+    pub kind: ClusterKind,
+    /// The ID by which zones recognize their global control plane, or the name of the zone.
     pub cluster_id: String,
     /// Name of this node.
     pub name: String,

@@ -1,7 +1,7 @@
 //! Peer names, Raft IDs and addresses, and the TLS configuration of a node's ports.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
@@ -11,21 +11,13 @@ use torii_store::{Member, Membership, node_id};
 
 use crate::node_dir::{self, NodeDir};
 
-/// Port for Raft and the other peer services.
-pub const PEER_PORT: u16 = 5686;
-
 /// Returns the members in the node directory as store peers.
 pub fn members(dir: &NodeDir) -> Vec<Member> {
     dir.cluster
         .members
         .iter()
-        .map(|member| Member::new(&member.name, &peer_address(member.address)))
+        .map(|member| Member::new(&member.name, &dir.cluster.kind.peer_address(member.address)))
         .collect()
-}
-
-/// Returns the peer port address of the node at `address`.
-pub fn peer_address(address: IpAddr) -> String {
-    SocketAddr::new(address, PEER_PORT).to_string()
 }
 
 /// Returns the node's Raft ID, which it keeps until it loses its data.

@@ -7,11 +7,15 @@ use std::path::{Path, PathBuf};
 
 use futures::FutureExt as _;
 
-use torii_store::{Error, Member, OpenError, RaftTimeouts, Store, StoreConfig, disk::quarantine};
+use torii_resource::duration::DurationArg;
+use torii_store::{
+    Error, InvalidRaftTimeouts, Member, OpenError, RaftTimeouts, Store, StoreConfig,
+    disk::quarantine,
+};
 
 use crate::dial::Dialer;
 use crate::node_dir::NodeDir;
-use crate::peers::{self, peer_address};
+use crate::peers;
 
 /// Returns whether the node's store has a Raft log.
 pub fn has_data(store_dir: &Path) -> bool {
@@ -68,7 +72,7 @@ pub fn config(node_dir: &NodeDir, store_dir: PathBuf, timeouts: RaftTimeouts) ->
     let cluster = &node_dir.cluster;
     let address = node_dir
         .local_member()
-        .map(|local| peer_address(local.address));
+        .map(|local| cluster.kind.peer_address(local.address));
     let local = Member {
         id: peers::raft_id(node_dir),
         name: cluster.name.clone(),
@@ -90,4 +94,19 @@ pub fn config(node_dir: &NodeDir, store_dir: PathBuf, timeouts: RaftTimeouts) ->
     // A request must be able to outlast an election.
     store.request_timeout = store.request_timeout.max(store.timeouts.election() * 3);
     store
+}
+
+/// Applies the defaults to `--heartbeat-interval` and `--election-timeout`.
+///
+/// # Errors
+/// See [`InvalidRaftTimeouts`].
+pub fn timeouts(
+    heartbeat: Option<DurationArg>,
+    election: Option<DurationArg>,
+) -> Result<RaftTimeouts, InvalidRaftTimeouts> {
+    let defaults = RaftTimeouts::default();
+    RaftTimeouts::new(
+        heartbeat.map_or_else(|| defaults.heartbeat(), |interval| interval.0),
+        election.map_or_else(|| defaults.election(), |timeout| timeout.0),
+    )
 }

@@ -202,6 +202,10 @@ impl State {
 }
 
 impl PreauthPermit {
+    pub(crate) fn is_authenticated(&self) -> bool {
+        self.authenticated.is_cancelled()
+    }
+
     /// Releases the permit and exempts the client from eviction and the timeout.
     pub(crate) fn mark_authenticated(&self) {
         self.authenticated.cancel();

@@ -28,10 +28,27 @@ pub struct PeerInfo {
     /// The client's verified certificate chain, leaf first. `None` without TLS or if the client
     /// presented none.
     pub client_certs: Option<Arc<Vec<CertificateDer<'static>>>>,
+    /// Values that handlers keep for as long as the connection.
+    pub extensions: Arc<tokio::sync::Mutex<http::Extensions>>,
     pub(crate) permit: Arc<PreauthPermit>,
 }
 
 impl PeerInfo {
+    /// Describes a client whose request another node has forwarded. That node limits its connections.
+    pub fn forwarded(remote: SocketAddr) -> Option<Self> {
+        Some(Self {
+            remote,
+            client_certs: None,
+            extensions: Arc::default(),
+            permit: Arc::new(PreauthLimiter::new(2).try_acquire(remote.ip())?),
+        })
+    }
+
+    /// Returns whether the client has authenticated.
+    pub fn is_authenticated(&self) -> bool {
+        self.permit.is_authenticated()
+    }
+
     /// Marks the connection as authenticated, which exempts it from the pre-authentication limit
     /// and timeout.
     pub fn mark_authenticated(&self) {
@@ -164,6 +181,7 @@ pub async fn serve_tls(
                 permit.mark_authenticated();
             }
             let peer = PeerInfo {
+                extensions: Arc::default(),
                 remote,
                 client_certs: certs.map(|certs| {
                     Arc::new(certs.iter().map(|cert| cert.clone().into_owned()).collect())
@@ -191,6 +209,7 @@ pub async fn serve_plain(
         let (router, stop, options) = (router.clone(), stop.clone(), Arc::clone(&options));
         Box::pin(async move {
             let peer = PeerInfo {
+                extensions: Arc::default(),
                 remote,
                 client_certs: None,
                 permit,

@@ -55,6 +55,16 @@ impl Shutdown {
         Self::default()
     }
 
+    /// Returns the signal of a part of the process. It stops with this one, or on its own.
+    #[must_use]
+    pub fn child(&self) -> Self {
+        Self {
+            stopping: self.stopping.child_token(),
+            forced: self.forced.child_token(),
+            reason: Arc::default(),
+        }
+    }
+
     /// Begins a graceful shutdown. Only the first reason is kept.
     pub fn stop(&self, reason: ShutdownReason) {
         if self.reason.set(reason).is_ok()

@@ -77,6 +77,7 @@ pub struct Metrics {
     handle: PrometheusHandle,
     collector: Option<Arc<dyn Fn() + Send + Sync>>,
     text_source: Option<TextSource>,
+    hidden: &'static [&'static str],
 }
 
 impl fmt::Debug for Metrics {
@@ -97,6 +98,7 @@ impl Metrics {
             handle: recorder.handle(),
             collector: None,
             text_source: None,
+            hidden: &[],
         };
         metrics::set_global_recorder(recorder).map_err(|error| MetricsError(error.to_string()))?;
         describe(SERVER_METRICS);
@@ -118,6 +120,13 @@ impl Metrics {
         self
     }
 
+    /// Omits the series that start with one of `prefixes`, because a gauge cannot be unregistered.
+    #[must_use]
+    pub fn without(mut self, prefixes: &'static [&'static str]) -> Self {
+        self.hidden = prefixes;
+        self
+    }
+
     /// Renders all metrics, including current process metrics, in the Prometheus text format.
     pub fn render(&self) -> String {
         if let Some(collect) = &self.collector {
@@ -125,6 +134,12 @@ impl Metrics {
         }
         self.handle.run_upkeep();
         let mut text = self.handle.render();
+        if !self.hidden.is_empty() {
+            text = text
+                .split_inclusive('\n')
+                .filter(|line| !self.hidden.iter().any(|prefix| line.starts_with(prefix)))
+                .collect();
+        }
         process::render(&mut text);
         if let Some(append) = &self.text_source {
             append(&mut text);
@@ -231,6 +246,7 @@ mod tests {
             handle: recorder.handle(),
             collector: None,
             text_source: None,
+            hidden: &[],
         };
         metrics::with_local_recorder(&recorder, || {
             describe(&[Description::new(

@@ -12,6 +12,9 @@ use torii_status_proto::status::v1::{ProxyReport, ZoneState};
 /// Maximum size of a zone's report about rollouts.
 const MAX_ROLLOUT_BYTES: usize = 1 << 20;
 
+/// Maximum size of a zone's list of nodes.
+const MAX_NODE_BYTES: usize = 4 << 10;
+
 pub(super) fn unknown_zone(name: &str) -> document::ReportedZone {
     document::ReportedZone {
         name: name.to_owned(),
@@ -54,6 +57,11 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         revision: report.revision,
         fence_reason: report.fence_reason,
         error: report.error,
+        nodes: if is_current && report.nodes.len() <= MAX_NODE_BYTES {
+            serde_json::from_slice(&report.nodes).unwrap_or_default()
+        } else {
+            Vec::new()
+        },
         proxies: report
             .proxies
             .into_iter()

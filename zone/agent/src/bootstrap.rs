@@ -216,7 +216,8 @@ pub(crate) fn classify(status: u16, body: &[u8]) -> BootstrapOutcome {
         404 if text.is_empty() => BootstrapOutcome::Retry(
             "404: the zone does not know this proxy or its mesh yet; it may still be syncing from the global control plane".to_owned(),
         ),
-        _ if text == PAGE_NOT_FOUND || text.contains("/std-errors") => BootstrapOutcome::GiveUp(
+        // A zone that is starting or electing a leader answers 503 in the format of the REST API.
+        400..500 if text == PAGE_NOT_FOUND || text.contains("/std-errors") => BootstrapOutcome::GiveUp(
             "this is a REST API; --cp-address must be a zone's xDS port (5678)".to_owned(),
         ),
         400 | 401 | 403 | 404 | 422 => BootstrapOutcome::GiveUp(if text.is_empty() {
@@ -254,7 +255,13 @@ mod tests {
             ),
             BootstrapOutcome::Start(b"a: 1\n".to_vec())
         );
-        for (status, body) in [(404, ""), (500, ""), (503, "no"), (429, "")] {
+        for (status, body) in [
+            (404, ""),
+            (500, ""),
+            (503, "no"),
+            (503, r#"{"type": "/std-errors", "status": 503}"#),
+            (429, ""),
+        ] {
             assert!(
                 matches!(
                     classify(status, body.as_bytes()),

@@ -23,6 +23,8 @@ use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_auth::tls::CertificateFiles;
+use torii_cluster::status::{failure_tolerance, raft_timing, to_node_problems};
+use torii_cluster::{ClusterKind, members};
 use torii_index::ProxyId;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
@@ -74,6 +76,7 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
+        .merge(members::routes(ClusterKind::Zone))
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
         .merge(proxy_query::routes())
@@ -91,6 +94,10 @@ async fn get_status(
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
     let mut status = evaluator.status().await?;
+    if !status.nodes.is_empty() {
+        let inconsistent = request.api.store.inconsistent_nodes().await;
+        status.add_problems(to_node_problems(inconsistent, &[]));
+    }
     expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
@@ -204,6 +211,7 @@ impl ZoneRouteState {
             revision,
             fence_reason: kds_status.fence_reason,
             error: kds_status.error,
+            nodes: crate::cluster::nodes(&self.store),
             proxies: proxies
                 .into_iter()
                 .map(|report| document::at_revision(report, revision).into())
@@ -314,8 +322,11 @@ impl StatusSource for ZoneRouteState {
             cluster_id: zone.cluster_id.clone(),
             epoch: zone.epoch,
             revision: view.revision().0,
-            nodes: Vec::new(),
-            raft: None,
+            nodes: zone.nodes.clone(),
+            raft: (!zone.nodes.is_empty()).then(|| document::RaftTiming {
+                failure_tolerance: Some(failure_tolerance(&zone.nodes, &[])),
+                ..raft_timing(&self.store)
+            }),
             zones: vec![zone],
             warnings: self.audit_log.warning().into_iter().collect(),
             problems,

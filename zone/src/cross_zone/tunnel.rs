@@ -21,7 +21,7 @@ use torii_resource::{Kind as _, ParsedResource, Resource};
 use torii_store::View;
 
 /// File in the data directory with the certificate and key.
-const FILE_NAME: &str = "tunnel.pem";
+pub(crate) const FILE_NAME: &str = "tunnel.pem";
 
 /// The tunnel identity of the zone's ingresses. It never changes, because other zones learn the key
 /// from ZoneIngress resources and cannot get updates while the global is down.

@@ -53,6 +53,9 @@ pub(super) enum ConnectError {
         /// The underlying I/O error.
         source: io::Error,
     },
+    /// A quorum did not confirm that this node leads the zone.
+    #[error(transparent)]
+    NotLeader(#[from] torii_store::Error),
     /// The token file is invalid.
     #[error(transparent)]
     Token(#[from] TokenFileError),
@@ -194,6 +197,10 @@ pub(super) async fn build_request<T>(
     kds: &KdsClient,
     message: T,
 ) -> Result<Request<T>, ConnectError> {
+    // A new stream replaces that of the zone's other node, so a deposed leader must not open one.
+    if crate::cluster::id(&kds.store.view()).is_some() {
+        kds.store.linearizable().await?;
+    }
     let config = &kds.config;
     let original = read_token(config).await?;
     let token = original.map(|original| token_renewal::current(&kds.store.view(), original));

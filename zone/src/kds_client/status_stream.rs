@@ -83,6 +83,8 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
     let mut status = kds.status.subscribe();
     let mut rejections = kds.rejections.changes();
     let mut disk = kds.store.disk();
+    let mut peer_disks = kds.store.peer_disks();
+    let mut members = kds.store.members();
     let mut builder = ReportBuilder::default();
     let mut counter = 0;
     let mut statuses = kds.gateway_api.published();
@@ -157,6 +159,8 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
             Ok(()) = status.changed() => {}
             Ok(()) = rejections.changed() => {}
             Ok(()) = disk.changed() => {}
+            Ok(()) = peer_disks.changed() => {}
+            Ok(()) = members.changed() => {}
             else => return,
         }
         let _ = tokio::time::timeout(MAX_BATCH_DELAY, kds.inventory.wait_until_idle()).await;
@@ -189,7 +193,13 @@ fn base_report(
     } else {
         trust_bundle.digest()
     };
+    let nodes = crate::cluster::nodes(&kds.store);
     ZoneReport {
+        nodes: if nodes.is_empty() {
+            Vec::new()
+        } else {
+            serde_json::to_vec(&nodes).unwrap_or_default()
+        },
         trust_bundle_digest: trust_bundle,
         zone: kds.config.name.clone(),
         cluster_id,

@@ -25,7 +25,7 @@ use crate::cross_zone::tunnel::TunnelIdentity;
 /// Serial number of the initial signing key.
 const INITIAL_KEY_SERIAL: u64 = 1;
 const ADMIN_TOKEN: &str = "admin-user-token";
-const ADMIN_TOKEN_FILE: &str = "admin-token";
+pub(crate) const ADMIN_TOKEN_FILE: &str = "admin-token";
 
 /// Admin credentials from which the caller creates a CLI context.
 #[derive(Clone)]
@@ -84,7 +84,7 @@ pub enum IdentityError {
 }
 
 /// The zone's certificates.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ZoneIdentity {
     /// The CA certificate as PEM, distributed to proxies and clients.
     pub(crate) ca_pem: String,
@@ -103,17 +103,18 @@ pub(crate) struct ZoneIdentity {
     pub(crate) tunnel: TunnelIdentity,
 }
 
-/// Loads the CA from the data directory, creating it on first start, and issues a serving
-/// certificate for the configured SANs.
+/// Loads the CA from the data directory, creating it on first start.
+pub(crate) fn load_ca(config: &ZoneConfig, now: Timestamp) -> Result<tls::Ca, LocalCaError> {
+    let name = format!("Torii zone {} CA", config.name);
+    local_ca::load_or_create(&config.data_dir, &name, now)
+}
+
+/// Loads the CA, and issues a serving certificate for the configured SANs.
 pub(crate) fn load_identity(
     config: &ZoneConfig,
     now: Timestamp,
 ) -> Result<ZoneIdentity, IdentityError> {
-    let ca = local_ca::load_or_create(
-        &config.data_dir,
-        &format!("Torii zone {} CA", config.name),
-        now,
-    )?;
+    let ca = load_ca(config, now)?;
     let mut sans = vec![config.address.to_string(), "localhost".to_owned()];
     sans.extend(config.san.iter().cloned());
     let common_name = format!("Torii zone {}", config.name);

@@ -156,7 +156,7 @@ impl Admission for ProxyAdmission {
             None
         };
         let version = served.as_ref().map_or("", |config| &config.version);
-        let admitted = match served_config::check_version(&self.version(), version) {
+        let admitted = match self.check_served(version) {
             Ok(()) => self.admit_stream(id.clone(), token, first).await,
             Err(status) => Err(status),
         };

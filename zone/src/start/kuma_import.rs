@@ -52,12 +52,14 @@ async fn hold(kds_client: KdsClient, blocker: Blocker) -> Result<(), StoreError>
         secret.is_some_and(|secret| secret.created.revision <= progress.local_revision)
     });
     if imported.await.is_ok() {
-        store
-            .update(BLOCKER, |view| (registrations(view), ()))
-            .await?;
-        store
-            .update(BLOCKER, |view| (inherit_vips(view), ()))
-            .await?;
+        for plan in [registrations, inherit_vips] {
+            // A node that does not lead leaves these to the one that does.
+            if let Err(error) = store.update(BLOCKER, |view| (plan(view), ())).await
+                && store.is_leader()
+            {
+                return Err(error);
+            }
+        }
         let revision = store.view().revision();
         // Fails only while the zone stops.
         let _ = progress

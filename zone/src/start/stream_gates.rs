@@ -1,13 +1,55 @@
 //! Turns the streams of proxies away while this node should not serve them.
 
+use std::time::Duration;
+
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::{self, Next};
+use futures::StreamExt as _;
+use http_body_util::{BodyStream, StreamBody};
+use tokio::time::{Instant, sleep};
 use torii_runtime::Readiness;
 
 use super::kuma_import;
 use crate::kds_client::KdsClientStatus;
+
+/// A node without a leader serves proxies for this many seconds, and then pauses.
+const SERVING_SECONDS: u64 = 20;
+/// Long enough for Envoy to connect again, and be refused.
+const PAUSE_SECONDS: u64 = 2;
+
+/// Ends the streams now and then, and briefly refuses ADS, so that agents try their other addresses. A
+/// node without a leader cannot tell whether the others have one, and go on without it.
+pub(super) fn pause_periodically(streams: Router) -> Router {
+    let started = Instant::now();
+    streams.layer(middleware::from_fn(
+        move |request: Request, next: Next| async move {
+            // Begin with a pause, or the proxies of a node that was just cut off would all stay.
+            let second =
+                (started.elapsed().as_secs() + SERVING_SECONDS) % (SERVING_SECONDS + PAUSE_SECONDS);
+            let remaining = if second < SERVING_SECONDS {
+                SERVING_SECONDS - second
+            } else if request
+                .uri()
+                .path()
+                .starts_with("/envoy.service.discovery.")
+            {
+                return tonic::Status::unavailable("this node of the zone has no quorum")
+                    .into_http::<Body>();
+            } else {
+                // By then, the agent has chosen its node.
+                PAUSE_SECONDS
+            };
+            let pause = Box::pin(sleep(Duration::from_secs(remaining)));
+            let response = next.run(request).await;
+            if response.headers().contains_key(tonic::Status::GRPC_STATUS) {
+                return response;
+            }
+            response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(pause))))
+        },
+    ))
+}
 
 /// Refuses the streams of proxies until the zone has rendered its first state. A zone that has only
 /// its own keys and resources would accept some of them, and remove their listeners.

@@ -1,14 +1,14 @@
 //! `torii global run`.
 
 use clap::Args;
+use torii_cluster::ClusterKind;
 use torii_cluster::init::GlobalAdminCredentials;
-use torii_global::config::GlobalFlags;
+use torii_global::config::{API_PORT, GlobalFlags};
 
 use crate::commands::initial_context;
+use crate::commands::join_cluster::{JoinSettings, join};
 use crate::commands::server_flags::{ServerFlags, exit_status};
 use crate::error::{Exit, Failure};
-
-use super::join::join;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +38,17 @@ impl Run {
             .flags
             .resolve()
             .map_err(|error| Failure::Usage(error.to_string()))?;
-        join(&mut config).await?;
+        config.address = join(JoinSettings {
+            kind: ClusterKind::Global,
+            peer: config.join.as_deref(),
+            default_port: API_PORT,
+            token_file: config.token_file.as_deref(),
+            address: config.address,
+            data_dir: &config.data_dir,
+            node_dir: config.node_dir(),
+            store_dir: config.store_dir(),
+        })
+        .await?;
         let (data_dir, port) = (config.data_dir.clone(), config.api_port);
         let on_first_start = |admin: &GlobalAdminCredentials| {
             let context =

@@ -1,10 +1,13 @@
 //! `torii zone run`.
 
 use clap::Args;
+use torii_cluster::ClusterKind;
+use torii_cluster::node_dir::NodeDir;
 use torii_zone::ZoneAdminCredentials;
-use torii_zone::config::ZoneFlags;
+use torii_zone::config::{ZoneConfig, ZoneFlags};
 
 use crate::commands::initial_context;
+use crate::commands::join_cluster::{JoinSettings, join};
 use crate::commands::server_flags::{ServerFlags, exit_status};
 use crate::error::{Exit, Failure};
 
@@ -16,6 +19,8 @@ Examples:
   On its own host:
     torii zone run --name east --token-file east.token --global-ca-file cluster/ca.crt \\
       --global-address grpcs://10.0.0.1:5685,grpcs://10.0.0.2:5685 --address 10.1.0.1 --san zone-east.example.com
+  As a further node of a zone that runs with --raft, with a token from `torii zone members add`:
+    torii zone run --name east --join 10.1.0.1 --join-token-file b.token
 
 After its first sync, a zone can start and serve without the global control plane. Its admin context is written to the
 context file and to context.yaml in its data directory. SIGTERM and SIGINT shut it down gracefully; its gateways keep
@@ -27,6 +32,10 @@ serving.";
 pub(super) struct Run {
     #[command(flatten)]
     flags: ZoneFlags,
+    /// Make this stopped node the only member of its zone, and exit. Only for a zone whose other nodes
+    /// are lost for good
+    #[arg(long)]
+    force_new_cluster: bool,
 
     #[command(flatten)]
     server: ServerFlags,
@@ -35,10 +44,16 @@ pub(super) struct Run {
 impl Run {
     pub(super) async fn run(self) -> Result<Exit, Failure> {
         let shutdown = self.server.init()?;
-        let config = self
-            .flags
-            .resolve()
-            .map_err(|error| Failure::Usage(error.to_string()))?;
+        let config = configure(self.flags).await?;
+        if self.force_new_cluster {
+            torii_zone::force_new_cluster(&config)
+                .await
+                .map_err(|error| Failure::Other(error.to_string()))?;
+            tracing::info!(
+                "this node is now the only member; start it without --force-new-cluster"
+            );
+            return Ok(Exit::Success);
+        }
         let data_dir = config.data_dir.clone();
         let on_first_start = |admin: &ZoneAdminCredentials| {
             let context =
@@ -51,4 +66,32 @@ impl Run {
             .map_err(|error| Failure::Other(error.to_string()))?;
         exit_status(&shutdown)
     }
+}
+/// Resolves the flags, after joining the zone if they say so.
+async fn configure(mut flags: ZoneFlags) -> Result<ZoneConfig, Failure> {
+    let resolve = |flags: ZoneFlags| {
+        flags
+            .resolve()
+            .map_err(|error| Failure::Usage(error.to_string()))
+    };
+    let config = resolve(flags.clone())?;
+    let address = join(JoinSettings {
+        kind: ClusterKind::Zone,
+        peer: config.raft.join.as_deref(),
+        default_port: config.api_port,
+        token_file: config.raft.join_token_file.as_deref(),
+        address: config.raft.address,
+        data_dir: &config.data_dir,
+        node_dir: config.node_dir(),
+        store_dir: config.store_dir(),
+    })
+    .await?;
+    if config.raft.address.is_some() || !NodeDir::exists(&config.node_dir()) {
+        return Ok(config);
+    }
+    let node_dir =
+        NodeDir::read(&config.node_dir()).map_err(|error| Failure::Other(error.to_string()))?;
+    // Other defaults depend on the address.
+    flags.address = address.or_else(|| node_dir.local_member().map(|member| member.address));
+    resolve(flags)
 }

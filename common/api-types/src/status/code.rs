@@ -150,6 +150,8 @@ problem_codes! {
         ControlPlaneWarning,
         /// A global node cannot be reached.
         NodeUnreachable,
+        /// A zone has several nodes, and writes stop if one more fails.
+        NotFaultTolerant,
         /// The state of a global node differs from that of the others.
         NodeInconsistent,
         /// No leader responds.

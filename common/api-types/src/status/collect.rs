@@ -10,8 +10,8 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::{Dataplane, Zone};
 
 use super::{
-    ControlPlaneRole, ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType,
-    ReportedZone, Severity, Status,
+    ControlPlaneRole, NodeDisk, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, Severity, Status,
 };
 
 impl Status {
@@ -23,7 +23,7 @@ impl Status {
         problems.extend(self.warnings.iter().map(warning));
         problems.extend(self.raft.iter().flat_map(|raft| raft.problems(&self.name)));
         for node in &self.nodes {
-            if node.reachable == Some(false) {
+            if node.reachable == Some(false) && self.role != ControlPlaneRole::Zone {
                 let reason = format!("node {} is unreachable from {}", node.name, self.name);
                 problems.push(ReportedProblem::error(ProblemCode::NodeUnreachable, reason));
             }
@@ -35,6 +35,7 @@ impl Status {
         for zone in &self.zones {
             problems.extend(sync_problems(zone, is_local));
             problems.extend(drain_problem(zone));
+            problems.extend(node_problems(zone));
             for proxy in &zone.proxies {
                 let is_replaced = proxy.r#type == ReportedProxyType::Sidecar
                     && proxy
@@ -107,6 +108,36 @@ fn available_services(zones: &[ReportedZone]) -> BTreeSet<(&str, &str)> {
             .map(|service| (proxy.mesh(), service.as_str()))
     });
     services.collect()
+}
+
+/// These name no resource, because a zone that has lost a node still serves all of them.
+fn node_problems(zone: &ReportedZone) -> Vec<ReportedProblem> {
+    let mut problems = Vec::new();
+    let mut working = 0;
+    for node in &zone.nodes {
+        if node.reachable == Some(false) {
+            let reason = format!(
+                "node {} of zone {} is unreachable at {}: start it, or replace it with `torii zone members add`",
+                node.name, zone.name, node.address
+            );
+            problems.push(ReportedProblem::error(ProblemCode::NodeUnreachable, reason));
+        } else if node.voter && matches!(node.disk, NodeDisk::Healthy | NodeDisk::Low) {
+            working += 1;
+        }
+    }
+    let voters = zone.nodes.iter().filter(|node| node.voter).count();
+    let quorum = voters / 2 + 1;
+    if voters > 1 && working <= quorum {
+        let reason = format!(
+            "zone {} is not fault tolerant: {working} of its {voters} nodes can write, and a quorum needs {quorum}. Run three healthy nodes",
+            zone.name
+        );
+        problems.push(ReportedProblem::warning(
+            ProblemCode::NotFaultTolerant,
+            reason,
+        ));
+    }
+    problems
 }
 
 fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = ReportedProblem> {

@@ -5,9 +5,5 @@ pub use torii_api_types::members::{
     RemoveMemberResponse,
 };
 
-/// Audit log kind for a node.
-pub(super) const NODE_KIND: &str = "GlobalNode";
-/// Audit log kind for a leadership transfer.
-pub(super) const LEADER_KIND: &str = "GlobalLeader";
 /// Audit log kind for the certificate issued to a joining node.
 pub(super) const CERTIFICATE_KIND: &str = "NodeCertificate";

@@ -194,7 +194,8 @@ impl Members {
             ),
             Err(error) => tracing::error!(
                 %error,
-                "node certificate has expired or is not valid yet, and cannot be reissued from local data. Check this host's clock. If it is right, run `torii global members add` for this node's name on another node, delete this node's directory, and start it with --join and the token"
+                "node certificate has expired or is not valid yet, and cannot be reissued from local data. Check this host's clock. If it is right, run `torii {} members add` for this node's name on another node, delete this node's directory, and start it with --join and the token",
+                self.kind()
             ),
         }
     }

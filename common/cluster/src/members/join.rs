@@ -14,6 +14,7 @@ use torii_auth::{NodeClaims, TokenError, token};
 use torii_store::{StoreKeys, node_id};
 
 use super::api_types::{JoinRequest, JoinResponse};
+use crate::ClusterKind;
 use crate::node_dir::{ClusterFile, KeyPem, NodeDir, NodeDirError};
 
 /// An error joining a cluster.
@@ -38,17 +39,19 @@ pub enum JoinError {
 
 /// A node that holds a join token and a private key that never leaves the host.
 pub struct JoiningNode {
+    kind: ClusterKind,
     claims: NodeClaims,
     request: CertificateRequest,
 }
 
 impl JoiningNode {
-    /// Generates a key for the join token that `torii global members add` issued.
+    /// Generates a key for the join token that a cluster of this kind issued.
     ///
     /// # Errors
     /// Fails if `token` is not a join token or key generation fails.
-    pub fn new(token: &str) -> Result<Self, JoinError> {
+    pub fn new(kind: ClusterKind, token: &str) -> Result<Self, JoinError> {
         Ok(Self {
+            kind,
             claims: token::read_node(token)?,
             request: CertificateRequest::generate()?,
         })
@@ -90,6 +93,7 @@ impl JoiningNode {
         let number = node_id(&format!("{name} {}", uuid::Uuid::new_v4()));
         let node_dir = NodeDir {
             cluster: ClusterFile {
+                kind: self.kind,
                 cluster_id: response.cluster_id,
                 name,
                 number: Some(number),

@@ -19,10 +19,11 @@ use super::api_types::{
     self, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
 };
 use super::{Members, key_fingerprint, plan, to_member};
-use crate::ca_state::{self, CA_KEY};
+use crate::ClusterKind;
+use crate::ca_state::{CA_KEY, ZONE_CA_KEY};
 use crate::init::{CERTIFICATE_VALIDITY, node_sans};
 use crate::node_dir::ClusterMember;
-use crate::peers::{member_list, peer_address};
+use crate::peers::member_list;
 use crate::status::raft_timing;
 
 impl Members {
@@ -138,7 +139,8 @@ impl Members {
         match join::redeem(&self.store, token, key, &by).await? {
             JoinTokenState::Redeemed => Ok(()),
             JoinTokenState::Consumed => Err(Problem::conflict(format!(
-                "the join token was already used by another host. If you did not expect this, remove member {node}. Issue a new token with `torii global members add`"
+                "the join token was already used by another host. If you did not expect this, remove member {node}. Issue a new token with `torii {} members add`",
+                self.kind()
             ))),
             JoinTokenState::Unused => {
                 let operation =
@@ -170,7 +172,7 @@ impl Members {
         self.store.linearizable().await?;
         let membership = self.membership();
         let reachable: BTreeSet<u64> = self.reachable_members(&membership).await;
-        let candidate = Peer::new(name, &peer_address(address));
+        let candidate = Peer::new(name, &self.kind().peer_address(address));
         Ok(plan::check_can_join(
             &membership.nodes,
             &reachable,
@@ -180,7 +182,7 @@ impl Members {
 
     /// Returns the certificate (PEM) of the issuing CA in `view`.
     pub fn issuing_ca_pem(&self, view: &View) -> String {
-        let rotation = ca_state::load(view);
+        let rotation = self.ca_rotation(view);
         let first = rotation.and_then(|rotation| rotation.trust_bundle.trusted.into_iter().next());
         first.unwrap_or_else(|| self.node_dir.ca_pem.clone())
     }
@@ -191,6 +193,17 @@ impl Members {
         // Read the certificate and the key from the same view, because they change together.
         let view = self.store.view();
         let certificate = self.issuing_ca_pem(&view);
+        if self.kind() == ClusterKind::Zone {
+            let pem = view
+                .metadata_value(ZONE_CA_KEY)
+                .cloned()
+                .unwrap_or_default();
+            return Ca::from_pem(&certificate, &String::from_utf8_lossy(&pem)).map_err(|error| {
+                Problem::conflict(format!(
+                    "the store does not hold the key of the zone's CA: {error}"
+                ))
+            });
+        }
         let secret = view.get(&key).cloned();
         let secret = secret.and_then(|secret| secret.decode::<GlobalSecret>().ok());
         let key = secret.and_then(|Secret { data }| String::from_utf8(data?).ok());

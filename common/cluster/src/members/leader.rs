@@ -14,13 +14,11 @@ use torii_auth::token;
 use torii_runtime::clock;
 use torii_store::{AdminOperation, DiskState, Member, Membership, Node, Outcome, Proposal};
 
-use super::api_types::{LEADER_KIND, NODE_KIND};
 use super::credentials;
 use super::plan::{self, AddStep};
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, not_a_member};
 use super::{Members, to_member};
 use crate::members::peer_authz::PeerCaller;
-use crate::peers::peer_address;
 
 /// Upper bound on the number of steps needed to add a node.
 const MAX_STEPS: usize = 8;
@@ -54,15 +52,27 @@ impl Members {
             }
             MemberRequest::Remove { name, by } => {
                 self.remove(name).await?;
-                self.audit(by.as_deref(), caller, NODE_KIND, name, Outcome::Deleted)
-                    .await;
+                self.audit(
+                    by.as_deref(),
+                    caller,
+                    self.kind().audited_node(),
+                    name,
+                    Outcome::Deleted,
+                )
+                .await;
             }
             MemberRequest::TransferLeader { name, by } => {
                 let membership = self.membership();
                 self.transfer_leadership(&membership, plan::transfer_target(&membership, name)?)
                     .await?;
-                self.audit(by.as_deref(), caller, LEADER_KIND, name, Outcome::Updated)
-                    .await;
+                self.audit(
+                    by.as_deref(),
+                    caller,
+                    self.kind().audited_leader(),
+                    name,
+                    Outcome::Updated,
+                )
+                .await;
             }
             MemberRequest::Renew { request, names } => {
                 return self.sign_renewal(caller, request, names).await;
@@ -187,8 +197,14 @@ impl Members {
         }
         if let Some(outcome) = plan::audit_outcome(before, member, join_token.is_some()) {
             let by = join_token.map(|_| format!("joining node {}", member.name));
-            self.audit(by.as_deref(), caller, NODE_KIND, &member.name, outcome)
-                .await;
+            self.audit(
+                by.as_deref(),
+                caller,
+                self.kind().audited_node(),
+                &member.name,
+                outcome,
+            )
+            .await;
         }
         Ok(())
     }
@@ -216,8 +232,11 @@ impl Members {
         for node in plan::same_name_at_other_address(nodes, member) {
             if self.is_reachable(&to_member(node)).await {
                 return Err(MembershipError::DuplicateName(format!(
-                    "duplicate node name {}: a member with this name is running at {}, so the node at {} is rejected. To move the member, stop it first. To add a node, give it its own name and directory with `torii global members add`",
-                    member.name, node.address, member.address
+                    "duplicate node name {}: a member with this name is running at {}, so the node at {} is rejected. To move the member, stop it first. To add a node, give it its own name and directory with `torii {} members add`",
+                    member.name,
+                    node.address,
+                    member.address,
+                    self.kind()
                 )));
             }
         }
@@ -242,7 +261,7 @@ impl Members {
         };
         let is_for_node = caller.name == member.name
             && claims.node == member.name
-            && peer_address(claims.address) == member.address;
+            && self.kind().peer_address(claims.address) == member.address;
         let state = join::state(&self.store.view(), &token::id(token)?, &caller.key);
         // An unused token is accepted because older versions issue the certificate without
         // recording it.

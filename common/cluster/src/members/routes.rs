@@ -1,9 +1,11 @@
 //! REST endpoints under `/torii/members`. Every node serves them.
 
+use axum::Json;
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
@@ -20,28 +22,42 @@ use super::api_types::{
     RemoveMemberResponse,
 };
 use super::rpc::{MemberRequest, MemberResponse};
+use crate::ClusterKind;
 use crate::node_dir::is_node_name;
 
-/// Returns the membership routes.
-pub fn routes() -> Routes {
-    Routes::new()
+/// Returns the membership routes. They answer 409 without a [`Members`] extension.
+pub fn routes(kind: ClusterKind) -> Routes {
+    let common = Routes::new()
         .route(Action::ReadStatus, || routes!(list))
         .route(Action::ManageMembers, || routes!(issue_join_token))
         .route(Action::Join, || routes!(join))
         .route(Action::ManageMembers, || routes!(remove))
-        .route(Action::ManageMembers, || routes!(transfer_leader))
-        .route(Action::ManageMembers, || routes!(finalize_upgrade))
+        .route(Action::ManageMembers, || routes!(transfer_leader));
+    match kind {
+        ClusterKind::Global => common.route(Action::ManageMembers, || routes!(finalize_upgrade)),
+        ClusterKind::Zone => common,
+    }
 }
 
-/// Lists the global nodes.
+impl<S: Send + Sync> FromRequestParts<S> for Members {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        parts.extensions.get::<Self>().cloned().ok_or_else(|| {
+            Problem::conflict("this zone has no peer port: restart it with --raft to add nodes")
+        })
+    }
+}
+
+/// Lists the nodes.
 #[utoipa::path(
     get, path = "/torii/members", operation_id = "listMembers", tag = "Cluster",
-    responses((status = 200, description = "The members.", body = MemberList)),
+    responses(
+        (status = 200, description = "The members.", body = MemberList),
+        (status = 409, description = "The zone runs without `--raft`."),
+    ),
 )]
-async fn list(
-    Extension(members): Extension<Members>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
+async fn list(members: Members, request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::ReadStatus)?;
     Ok(Json(members.list().await).into_response())
 }
@@ -56,7 +72,7 @@ async fn list(
     ),
 )]
 async fn issue_join_token(
-    Extension(members): Extension<Members>,
+    members: Members,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageMembers)?;
@@ -86,10 +102,7 @@ async fn issue_join_token(
         (status = 409),
     ),
 )]
-async fn join(
-    Extension(members): Extension<Members>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
+async fn join(members: Members, request: AuthenticatedRequest) -> Result<Response, Problem> {
     request.require(Action::Join)?;
     let Identity::JoiningNode { name, address } = &request.identity else {
         return Err(Problem::denied("joining the cluster requires a join token"));
@@ -116,7 +129,7 @@ async fn join(
     ),
 )]
 async fn remove(
-    Extension(members): Extension<Members>,
+    members: Members,
     UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -126,6 +139,12 @@ async fn remove(
         by: Some(request.identity.to_string()),
     };
     members.send_to_leader(rpc).await?;
+    if members.kind() == ClusterKind::Zone {
+        let warnings = vec![format!(
+            "{name} had the zone's CA key, its token, its signing keys and all its Secrets. Erase its disk. If it may be compromised, revoke the zone's token and install the zone again"
+        )];
+        return Ok(Json(RemoveMemberResponse { warnings }).into_response());
+    }
     let keys_warning = format!(
         "{name} had the encryption keys for the store and its backups. Run `torii global keys --rotate` to generate a new key"
     );
@@ -153,7 +172,7 @@ async fn remove(
     ),
 )]
 async fn transfer_leader(
-    Extension(members): Extension<Members>,
+    members: Members,
     UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
@@ -174,7 +193,7 @@ async fn transfer_leader(
     ),
 )]
 async fn finalize_upgrade(
-    Extension(members): Extension<Members>,
+    members: Members,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageMembers)?;

@@ -16,7 +16,8 @@ use torii_store::{ClusterVersion, Member, Membership};
 
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MembershipError};
 use super::{Members, to_member};
-use crate::peers::{self, member_list, peer_address};
+use crate::ClusterKind;
+use crate::peers::{self, member_list};
 
 /// How long a node without a leader waits for an election before it asks whether it is still a
 /// member.
@@ -27,9 +28,9 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 pub enum NotAMember {
     /// The node was removed or was never a member.
     #[error(
-        "this node was removed from its cluster: {0}. To add it again, delete its node directory, run `torii global members add`, and start the node with --join and the printed token"
+        "this node was removed from its cluster: {0}. To add it again, delete its node directory, run `torii {1} members add`, and start the node with --join and the printed token"
     )]
-    Removed(String),
+    Removed(String, ClusterKind),
     /// Another running node has the same name.
     #[error("{0}")]
     DuplicateName(String),
@@ -95,7 +96,9 @@ pub async fn maintain_membership(
                     continue;
                 }
             }
-            Err(MembershipError::NotFound(reason)) => return Err(NotAMember::Removed(reason)),
+            Err(MembershipError::NotFound(reason)) => {
+                return Err(NotAMember::Removed(reason, handle.kind()));
+            }
             Err(MembershipError::DuplicateName(reason)) => {
                 return Err(NotAMember::DuplicateName(reason));
             }
@@ -123,7 +126,7 @@ impl Members {
         let address = self
             .node_dir
             .local_member()
-            .map(|local| peer_address(local.address));
+            .map(|local| self.kind().peer_address(local.address));
         Member {
             id: membership.local_id,
             name: self.node_dir.cluster.name.clone(),

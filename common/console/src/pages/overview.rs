@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use torii_api_types::status::{HostnameState, NodeDisk, ProxyState, RaftTiming, Status};
+use torii_api_types::status::{
+    ControlPlaneRole, HostnameState, NodeDisk, ProxyState, RaftTiming, Status,
+};
 use torii_api_types::traffic::TrafficReport;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
@@ -177,7 +179,7 @@ fn members(status: &Status) -> Markup {
                     th scope="row" { (node.name) small { (node.address) } }
                     td { @if node.leader { span.chip.accent { "Leader" } } @else if node.voter { "Follower" } @else { "Learner" } }
                     td.muted {
-                        @if node.name == status.name { "this node" }
+                        @if node.name == status.name && status.role == ControlPlaneRole::Global { "this node" }
                         @else if let Some(millis) = round_trip(&node.name) { (millis) " ms away" }
                     }
                     td.number { (badge(match (node.reachable, node.disk) {

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use serde_json::Value;
 use torii_api_types::hostnames::HostnameList;
 use torii_api_types::resources::ResourceList;
-use torii_api_types::status::{ReportedProxyType, ReportedZone, Status};
+use torii_api_types::status::{ControlPlaneRole, ReportedProxyType, ReportedZone, Status};
 use torii_resource::meta::label;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
@@ -102,19 +102,23 @@ fn diagram(status: &Status, zones: &[&ReportedZone], ingresses: &[Ingress<'_>]) 
     let ingress_of =
         |zone: &ReportedZone| ingresses.iter().find(|ingress| ingress.zone == zone.name);
     let has_ingress = zones.iter().any(|zone| ingress_of(zone).is_some());
-    let reachable = status
-        .nodes
+    let global_nodes = if status.role == ControlPlaneRole::Zone {
+        &[]
+    } else {
+        status.nodes.as_slice()
+    };
+    let reachable = global_nodes
         .iter()
         .filter(|node| node.reachable == Some(true))
         .count();
     let global = DiagramNode {
-        class: if reachable < status.nodes.len() {
+        class: if reachable < global_nodes.len() {
             "bad"
         } else {
             "accent"
         },
         title: "Global control plane".to_owned(),
-        detail: match status.nodes.len() {
+        detail: match global_nodes.len() {
             0 => "as this zone sees it".to_owned(),
             nodes => format!("{reachable} of {} reachable", count(nodes, "node", "nodes")),
         },

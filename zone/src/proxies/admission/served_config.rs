@@ -27,7 +27,7 @@ pub(super) fn served_config(head: &Parts) -> Option<ServedConfig> {
 }
 
 /// Returns `REWIND@CHECKPOINT`, or nothing before the first sync. It is the stored checkpoint, because a
-/// zone that restarts does not have a later one.
+/// zone that restarts does not have a later one. A cluster appends `#REVISION`, that of its own store.
 pub(super) fn version(view: &View) -> String {
     let checkpoint = replica::fence_state(view)
         .ok()
@@ -35,8 +35,11 @@ pub(super) fn version(view: &View) -> String {
     let rewind = view
         .metadata_value(replica::REWIND_KEY)
         .map_or_else(|| "0".into(), |bytes| String::from_utf8_lossy(bytes));
+    let local = crate::cluster::id(view)
+        .map(|_| format!("#{}", view.revision().0))
+        .unwrap_or_default();
     checkpoint
-        .map(|checkpoint| format!("{rewind}@{checkpoint}"))
+        .map(|checkpoint| format!("{rewind}@{checkpoint}{local}"))
         .unwrap_or_default()
 }
 
@@ -46,7 +49,7 @@ pub(super) fn version(view: &View) -> String {
 /// Returns `Unavailable` if it is older, so that the agent tries the zone's other addresses.
 pub(super) fn check_version(current: &str, served: &str) -> Result<(), Status> {
     let parse = |text: &str| {
-        let (rewind, checkpoint) = text.split_once('@')?;
+        let (rewind, checkpoint) = text.split('#').next()?.split_once('@')?;
         Some((
             rewind.parse::<i64>().ok()?,
             Checkpoint::try_from(checkpoint.to_owned()).ok()?,
@@ -65,7 +68,30 @@ pub(super) fn check_version(current: &str, served: &str) -> Result<(), Status> {
     }
 }
 
+/// Checks that a replica has the zone's own writes that a proxy has.
+fn check_replica(revision: u64, served: &str) -> Result<(), Status> {
+    let served = served
+        .split_once('#')
+        .and_then(|(_, local)| local.parse::<u64>().ok());
+    match served {
+        Some(served) if served > revision => Err(Status::unavailable(format!(
+            "the proxy has revision {served} of the zone, and this node only has {revision}: connect it to the zone's other nodes"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 impl ProxyAdmission {
+    /// Checks that this node would not take a proxy back from the version that it serves.
+    pub(super) fn check_served(&self, served: &str) -> Result<(), Status> {
+        let view = self.store.view();
+        // What the leader lacks is lost, so waiting for it would lock the proxy out.
+        if !self.store.is_leader() {
+            check_replica(view.revision().0, served)?;
+        }
+        check_version(&version(&view), served)
+    }
+
     /// Reports a proxy whose token was once valid. Anybody can send the others.
     pub(super) fn report_token(&self, token: &str, error: &TokenError, head: &Parts) {
         if !matches!(
@@ -118,7 +144,15 @@ impl ProxyAdmission {
 
 #[cfg(test)]
 mod tests {
-    use super::check_version;
+    use super::{check_replica, check_version};
+
+    #[test]
+    fn replica_that_lacks_write_to_zone_refuses_proxy() {
+        assert!(check_replica(8, "0@a/2/7#9").is_err());
+        assert!(check_replica(9, "0@a/2/7#9").is_ok());
+        assert!(check_replica(8, "0@a/2/7").is_ok());
+        assert!(check_version("0@a/2/6#9", "0@a/2/7#9").is_err());
+    }
 
     #[test]
     fn only_restore_or_approval_takes_proxy_back() {

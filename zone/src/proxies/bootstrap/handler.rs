@@ -29,6 +29,7 @@ use torii_runtime::{
 
 use super::config::{BootstrapProxyType, Settings, build_bootstrap};
 use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
+use crate::cluster::forward::ForwardedRequest;
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::authn::{
     AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
@@ -229,7 +230,9 @@ impl Bootstrap {
     ) -> Result<Response, BootstrapRejection> {
         let mut request =
             BootstrapRequest::parse(body).map_err(|_| BootstrapRejection::Malformed)?;
-        let host = self.validated_host(&head.uri, &head.headers)?;
+        let forwarded = head.extensions.get::<ForwardedRequest>();
+        let node_sans = forwarded.map_or(&self.sans, |forwarded| &forwarded.sans);
+        let host = self.validated_host(&head.uri, &head.headers, node_sans)?;
         check_ca(&request.ca_cert)?;
         let proxy = self.resolve_proxy(&request, token)?;
         self.apply_redirection(&mut request)
@@ -299,7 +302,12 @@ impl Bootstrap {
 
     /// Returns the host by which the proxy reached the zone, without the port. It must match a SAN
     /// of the zone's certificate, or Envoy would later reject the connection.
-    fn validated_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, BootstrapRejection> {
+    fn validated_host(
+        &self,
+        uri: &Uri,
+        headers: &HeaderMap,
+        node_sans: &[String],
+    ) -> Result<String, BootstrapRejection> {
         // HTTP/2 carries the host in the URI.
         let host = match headers.get(HOST) {
             Some(host) => host.to_str().unwrap_or_default(),
@@ -313,11 +321,11 @@ impl Bootstrap {
         let sans: Vec<_> = match self.kuma_certificate.as_ref().map(|files| files.info()) {
             Some(info) => {
                 let addresses = info.ip_addresses.iter().map(ToString::to_string);
-                let own = self.sans.iter().filter(|_| self.token_exchange.is_some());
+                let own = node_sans.iter().filter(|_| self.token_exchange.is_some());
                 let names = info.dns_names.iter().chain(own).cloned();
                 addresses.chain(names).collect()
             }
-            None => self.sans.clone(),
+            None => node_sans.to_vec(),
         };
         if sans.iter().any(|name| san_matches(name, bare)) {
             // Envoy compares IP addresses with SANs as strings, so normalize them.

@@ -74,6 +74,8 @@ pub(crate) const PROXY_TRAFFIC: &str = "torii.traffic.v1.ProxyTraffic";
 /// routes, and the login, which `make test-console` tests with a provider.
 pub(crate) const OTHER_ROUTES: &[&str] = &[
     "/bootstrap",
+    // On the peer port of a zone, behind the same check as Raft.
+    "/forwarded",
     "/healthy",
     "/ready",
     "/metrics",
@@ -549,31 +551,31 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Action::ReadScopedStatus,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::GET,
         "/torii/members",
         Action::ReadStatus,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::POST,
         "/torii/members",
         Action::ManageMembers,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::POST,
         "/torii/members/join",
         Action::Join,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::DELETE,
         "/torii/members/{name}",
         Action::ManageMembers,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::POST,
         "/torii/members/{name}/transfer-leader",
         Action::ManageMembers,

@@ -1,8 +1,11 @@
-//! `torii global members`.
+//! `torii global members` and `torii zone members`.
 
 use std::path::Path;
 
 use clap::{Args, Subcommand};
+use torii_api_types::status::ControlPlaneRole;
+use torii_client::RestClient;
+use torii_cluster::ClusterKind;
 use torii_cluster::members::api_types::{JoinTokenRequest, MemberList};
 use torii_cluster::node_dir::ClusterMember;
 
@@ -14,7 +17,7 @@ use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
 
-use super::init::parse_member;
+use super::global::init::parse_member;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -52,7 +55,9 @@ enum MembersSubcommand {
 
 /// Issue a join token for a new or replacement node
 #[derive(Args, Debug)]
-#[command(after_help = "Example:\n  torii global members add b=10.0.0.2 > b.token")]
+#[command(
+    after_help = "Examples:\n  torii global members add b=10.0.0.2 > b.token\n  torii zone members add b=10.0.0.2 --context east > b.token"
+)]
 struct Add {
     /// Node name and the IP address that it will listen on
     #[arg(value_name = "NAME=ADDRESS", value_parser = parse_member)]
@@ -68,7 +73,9 @@ struct Add {
 
 /// Remove a node from the cluster; a leader transfers leadership first
 #[derive(Args, Debug)]
-#[command(after_help = "Example:\n  torii global members remove c")]
+#[command(
+    after_help = "Examples:\n  torii global members remove c\n  torii zone members remove c --context east"
+)]
 struct Remove {
     /// Name of the node
     #[arg(value_name = "NAME")]
@@ -80,7 +87,9 @@ struct Remove {
 
 /// Transfer leadership to another node
 #[derive(Args, Debug)]
-#[command(after_help = "Example:\n  torii global members transfer-leader b")]
+#[command(
+    after_help = "Examples:\n  torii global members transfer-leader b\n  torii zone members transfer-leader b --context east"
+)]
 struct TransferLeader {
     /// Name of the new leader
     #[arg(value_name = "NAME")]
@@ -91,25 +100,28 @@ struct TransferLeader {
 }
 
 impl Members {
-    pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+    pub(super) async fn run(self, kind: ClusterKind, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             None => {
-                let list = connect(&self.connection, terminal)?.members().await?;
+                let list = connect_to(kind, &self.connection, terminal)
+                    .await?
+                    .members()
+                    .await?;
                 match self.output {
                     OutputFormat::Table => print(&render_table(&list, terminal.color_stdout))?,
                     format => print_document(&list, format)?,
                 }
             }
-            Some(MembersSubcommand::Add(add)) => add.run(terminal).await?,
+            Some(MembersSubcommand::Add(add)) => add.run(kind, terminal).await?,
             Some(MembersSubcommand::Remove(Remove { name, connection })) => {
-                let client = connect(&connection, terminal)?;
+                let client = connect_to(kind, &connection, terminal).await?;
                 for warning in client.remove_member(&name).await?.warnings {
                     error::warn(&warning, terminal);
                 }
                 error::note(&format!("removed member {name}"), terminal);
             }
             Some(MembersSubcommand::TransferLeader(TransferLeader { name, connection })) => {
-                let client = connect(&connection, terminal)?;
+                let client = connect_to(kind, &connection, terminal).await?;
                 client.transfer_leadership(&name).await?;
                 error::note(&format!("{name} is now the leader"), terminal);
             }
@@ -119,8 +131,8 @@ impl Members {
 }
 
 impl Add {
-    async fn run(self, terminal: Terminal) -> Result<(), Failure> {
-        let client = connect(&self.connection, terminal)?;
+    async fn run(self, kind: ClusterKind, terminal: Terminal) -> Result<(), Failure> {
+        let client = connect_to(kind, &self.connection, terminal).await?;
         let ClusterMember { name, address } = self.node;
         let request = JoinTokenRequest {
             name: name.clone(),
@@ -130,14 +142,34 @@ impl Add {
         let response = client.issue_join_token(&request).await?;
         print(&response.token)?;
         let file = Path::new(&name).with_extension("token");
+        let command = match kind {
+            ClusterKind::Global => "global run",
+            ClusterKind::Zone => "zone run --name ZONE",
+        };
         let note = format!(
-            "copy the token to {file} on {address} and run there: torii global run --join {} --token-file {file}",
+            "copy the token to {file} on {address} and run there: torii {command} --join {} {} {file}",
             response.at,
+            kind.join_token_flag(),
             file = file.display(),
         );
         error::note(&note, terminal);
         Ok(())
     }
+}
+
+/// Both control planes have the same routes, and the current context is usually the global one.
+async fn connect_to(
+    kind: ClusterKind,
+    connection: &ConnectionFlags,
+    terminal: Terminal,
+) -> Result<RestClient, Failure> {
+    let client = connect(connection, terminal)?;
+    if kind == ClusterKind::Zone && client.status().await?.role != ControlPlaneRole::Zone {
+        return Err(Failure::Usage(
+            "this is not a zone control plane; select the zone's context with --context".to_owned(),
+        ));
+    }
+    Ok(client)
 }
 
 fn render_table(list: &MemberList, color: bool) -> String {
