@@ -328,7 +328,7 @@ impl Components {
             snapshots: snapshots.clone(),
             endpoint_health: endpoint_health.clone(),
             admin_streams: AdminStreams::default(),
-            access: Arc::new(ZoneAccess::new(config, &identity.ca_pem)),
+            access: Arc::new(ZoneAccess::new(config, &identity.ca_pem, &store)),
         };
         let rollouts = RolloutRunner {
             store: store.clone(),

@@ -5,11 +5,13 @@ use std::path::PathBuf;
 
 use futures::future::BoxFuture;
 
+use tokio::sync::watch;
 use torii_api::{SigningKeyUsage, SigningKeyUsers};
 use torii_api_types::tokens::ZoneConnection;
 use torii_auth::keys::KeySecretRole;
 use torii_auth::{TokenFamily, token};
 use torii_resource::ResourceKey;
+use torii_store::{Membership, Store};
 
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::config::ZoneConfig;
@@ -18,14 +20,16 @@ use crate::config::ZoneConfig;
 #[derive(Debug, Default)]
 pub(crate) struct ZoneAccess {
     /// The addresses and CA of the REST API. The global control plane adds the token.
-    pub(super) connection: ZoneConnection,
+    connection: ZoneConnection,
+    /// The nodes of the zone, and the REST port that they share.
+    nodes: Option<(watch::Receiver<Membership>, u16)>,
     /// File with the zone's token.
     token_file: Option<PathBuf>,
 }
 
 impl ZoneAccess {
     /// Collects the settings of a zone whose CA certificate is `ca_pem`.
-    pub(crate) fn new(config: &ZoneConfig, ca_pem: &str) -> Self {
+    pub(crate) fn new(config: &ZoneConfig, ca_pem: &str, store: &Store) -> Self {
         Self {
             connection: ZoneConnection {
                 addresses: api_urls(config.address, &config.san, config.api_port),
@@ -33,7 +37,24 @@ impl ZoneAccess {
                 token: String::new(),
             },
             token_file: config.token_file.clone(),
+            nodes: Some((store.members(), config.api_port)),
         }
+    }
+
+    /// Returns the CA and the REST addresses of the zone, starting with those of this node.
+    pub(super) fn connection(&self) -> ZoneConnection {
+        let mut connection = self.connection.clone();
+        if let Some((members, port)) = &self.nodes {
+            let members = members.borrow();
+            for node in &members.nodes {
+                if node.id != members.local_id
+                    && let Ok(peer) = node.address.parse::<SocketAddr>()
+                {
+                    connection.addresses.extend(api_urls(peer.ip(), &[], *port));
+                }
+            }
+        }
+        connection
     }
 }
 

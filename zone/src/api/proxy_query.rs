@@ -74,7 +74,7 @@ impl ProxyQuerySource for ProxyQueryHandler {
                 let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);
                 Ok(Json(self.key_users(&key)).into_response())
             }
-            Subject::Connection(_) => Ok(Json(&self.access.connection).into_response()),
+            Subject::Connection(_) => Ok(Json(self.access.connection()).into_response()),
         }
     }
 }

@@ -136,7 +136,7 @@ impl Forwarder {
         }
         *response.version_mut() = Version::default();
         // A gRPC status in the headers counts only if they end the stream.
-        if response.headers().contains_key(tonic::Status::GRPC_STATUS) {
+        if response.headers().contains_key("grpc-status") {
             return Ok(response.map(|_| Body::empty()));
         }
         Ok(response.map(Body::new))

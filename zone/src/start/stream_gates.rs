@@ -43,7 +43,7 @@ pub(super) fn pause_periodically(streams: Router) -> Router {
             };
             let pause = Box::pin(sleep(Duration::from_secs(remaining)));
             let response = next.run(request).await;
-            if response.headers().contains_key(tonic::Status::GRPC_STATUS) {
+            if response.headers().contains_key("grpc-status") {
                 return response;
             }
             response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(pause))))
