@@ -185,7 +185,7 @@ SUITES = [
     ),
     Suite(
         "end-to-end",
-        "the costlier tests of whole deployments: examples, policies, members, credentials and the standby",
+        "the costlier tests of whole deployments: examples, policies, members, credentials and zones of three nodes",
         f"{LEFT_OUT}{END_TO_END_TESTS}'",
         inputs=f"cli/src cli/tests/e2e common/api/src common/auth common/store {KDS} common/cluster global/src zone/src zone/ads/src zone/agent "
         f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
@@ -330,9 +330,12 @@ SUITES = [
         "expire credentials, reboot hosts, reload a gateway and rotate CAs under traffic, and run bench-unattended (SHORT=1)",
         # The short form has longer lifetimes for a slow host, fewer of them, and no release build.
         "env ${SHORT:+TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3} "
-        f'{TEST} e2e docs::install::unattended:: -- --ignored --nocapture && {{ [ -n "$SHORT" ] || make bench-unattended; }}',
+        f"{TEST} e2e docs::install::unattended:: -- --ignored --nocapture && "
+        'env TORII_UNATTENDED_FAULTS=$([ -n "$SHORT" ] && echo 4 || echo 100) '
+        f"{TEST} e2e zone_nodes::measure_ -- --ignored --nocapture --test-threads=1 && "
+        '{ [ -n "$SHORT" ] || make bench-unattended; }',
         inputs="zone/agent common/auth zone/src/pki* zone/src/start* zone/src/proxies/token* global/src/ca_* "
-        "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-standby.md",
+        "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-nodes.md zone/src/cluster* common/cluster",
         seconds=360,
         needs=("root", "nftables", "curl"),
         short="SHORT=1",

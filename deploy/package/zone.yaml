@@ -10,8 +10,10 @@ address: 127.0.0.1
 # global-ca-file: /etc/torii/global-ca.crt
 # token-file: /etc/torii/zone.token
 
-# REST address of this zone's other host. One leads, and the other is its standby. Copy the zone's keys to it first.
-# peer: https://10.1.0.11:5682
+# For a zone of three nodes: `raft` on the first, and on the others a token from `torii zone members add`.
+# raft: true
+# join: 10.1.0.10
+# join-token-file: /etc/torii/join.token
 
 # Your own certificate for the REST API and the console. It is served for its DNS names, and reloaded when it changes.
 # api-cert-file: /etc/torii/api.crt

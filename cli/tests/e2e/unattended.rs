@@ -7,10 +7,23 @@ mod overload;
 mod reload;
 mod saved_config;
 mod token_renewal;
+mod zone_nodes;
 
 use torii_local::{LocalDeployment, wait_until};
 
 use crate::{DEADLINE, with_envoy};
+
+/// Adds a measurement to `target/bench/unattended.json`.
+pub(crate) fn record(key: &str, value: impl Into<serde_json::Value>) {
+    let dir = crate::binary().ancestors().nth(2).unwrap().join("bench");
+    let file = dir.join("unattended.json");
+    let saved = std::fs::read(&file).unwrap_or_default();
+    let mut results: serde_json::Value = serde_json::from_slice(&saved).unwrap_or_default();
+    results[key] = value.into();
+    println!("{key}: {}", results[key]);
+    std::fs::create_dir_all(dir).unwrap();
+    std::fs::write(file, format!("{results:#}")).unwrap();
+}
 
 /// Starts one global node, and the zone `east` with a gateway.
 async fn start() -> LocalDeployment {

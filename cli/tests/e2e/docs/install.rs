@@ -5,6 +5,7 @@
 
 mod one_command;
 mod unattended;
+mod zone_nodes;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +17,7 @@ use crate::transparent_proxy::rerun_in_namespace;
 const VM_GUIDE: &str = "docs/install/vms.md";
 const SINGLE_NODE_HEADING: &str = "### Alternative: a single node";
 const HOSTS: &str = "workstation=10.9.0.1 global-a=10.0.0.11 global-b=10.0.0.12 global-c=10.0.0.13 \
-                     east-cp=10.1.0.10 east-standby=10.1.0.11 east-gateway=10.1.0.20 \
+                     east-cp=10.1.0.10 east-b=10.1.0.11 east-c=10.1.0.12 east-gateway=10.1.0.20 \
                      west-cp=10.2.0.10 west-ingress=10.2.0.20 west-orders=10.2.0.30";
 
 #[tokio::test(flavor = "multi_thread")]

@@ -23,7 +23,7 @@ use crate::{DEADLINE, binary};
 
 const GATEWAY: (Ipv4Addr, u16) = (Ipv4Addr::new(10, 1, 0, 20), 8080);
 const GLOBALS: [&str; 3] = ["global-a", "global-b", "global-c"];
-const ZONES: [&str; 3] = ["east-cp", "east-standby", "west-cp"];
+const ZONES: [&str; 4] = ["east-cp", "east-b", "east-c", "west-cp"];
 /// The hosts that every request passes.
 const PROXIES: [&str; 3] = ["east-gateway", "west-ingress", "west-orders"];
 const APPLICATION: &str =
@@ -157,7 +157,7 @@ impl Site {
     /// Waits until every process is back, and a new write has reached the gateway.
     async fn settle(&self) {
         self.until(
-            "torii status --check && ! torii status -o json | grep -E 'Standby|NodeUnreachable'",
+            "torii status --check && ! torii status -o json | grep -E 'NotFaultTolerant|NodeUnreachable'",
         )
         .await;
         let policy = format!(
@@ -199,7 +199,7 @@ impl Site {
             self.begin(&format!("reboot of {host}"));
             self.power("off", &[host]).await;
             if host == "east-cp" {
-                self.hosts.run("east-standby", "until curl -s http://127.0.0.1:5680/ready | grep -v standby; do sleep 1; done").await;
+                self.until("torii get meshes --context east").await;
             }
             self.power("on", &[host]).await;
             self.settle().await;
@@ -248,7 +248,7 @@ async fn site_fails_no_request() {
         .await;
     let end = Instant::now() + Duration::from_secs(lifetime.into()) * setting("LIFETIMES", 12);
     hosts
-        .run_guide("docs/install/zone-standby.md", |_| true)
+        .run_guide("docs/install/zone-nodes.md", |_| true)
         .await;
     hosts
         .run(
