@@ -18,7 +18,8 @@ from chaos.product.actions.operations import EXTRAS
 OPTIONS = {
     # west runs `torii zone run` and `torii dp run` on two hosts, in place of `torii run`.
     "separate-parts": 0.3,
-    "standby": 0.05,
+    # west has three nodes.
+    "zone-nodes": 0.05,
     # Workload certificates last a minute.
     "short-lifetimes": 0.05,
     "three-nodes": 0.1,
@@ -106,9 +107,14 @@ FEATURES = {
         options=("separate-parts", "short-lifetimes"),
         focus={"ZONE": "west"},
     ),
-    "standby": Feature(
-        ["stop|freeze standby", "power-off west-zone", f"partition standby {MANNERS}", "revoke|write-in-zone west", "wait 20"],
-        options=("separate-parts", "standby"),
+    "zone-nodes": Feature(
+        [
+            "kill|stop|freeze|power-off west-zone|west-2|west-3",
+            f"partition-node west-zone|west-2|west-3 {MANNERS}",
+            "revoke|write-in-zone west",
+            "wait 20",
+        ],
+        options=("separate-parts", "zone-nodes"),
         focus={"ZONE": "west"},
     ),
     "three-nodes": Feature(
@@ -194,14 +200,14 @@ def generate(seed, is_cluster=False, episodes=EPISODES):
     parts.sort(key=lambda steps: ("shorten-token", "short-lifetimes") in steps)
     if is_cluster:
         options = options & {"wildcards"} | {"cluster"}
-    elif seed % 5 == 0 and "standby" not in options:
+    elif seed % 5 == 0 and "zone-nodes" not in options:
         parts.insert(0, [(step, None) for step in REWIND_EPISODE])
     return History(api, consistent(api, options), *zip(*itertools.chain(*parts)))
 
 
 def consistent(api, options):
     options = set(options)
-    if options & {"standby", "short-lifetimes"}:
+    if options & {"zone-nodes", "short-lifetimes"}:
         options.add("separate-parts")
     if api != "HTTPRoute":
         options.discard("wildcards")

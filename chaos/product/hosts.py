@@ -20,7 +20,7 @@ from chaos.product.deployment import START_SECONDS, Deployment, output_of, run_p
 from chaos.product.documents import VERSION_LABEL, kuma, version_of
 from chaos.product.model import PLATFORM, ZONES
 
-HOSTS = ("east", "west", "replica", "west-gateway", "standby", "stock", "node-2", "node-3")
+HOSTS = ("east", "west", "replica", "west-gateway", "west-2", "stock", "node-2", "node-3", "west-3")
 ADDRESSES = {host: f"10.0.0.{number}" for number, host in enumerate(HOSTS, 1)}
 ROUTER = "10.0.0.254"
 DISK_SIZE = "2G"
@@ -182,7 +182,7 @@ class Hosts(Deployment):
         status = self.rest("/torii/status").echo
         proxies = [proxy for zone in status["zones"] for proxy in zone.get("proxies", []) if proxy["state"] == "acknowledged"]
         expected = sum(service.parts[part] == "dp" for part, service in self.services.items())
-        missing = [problem["reason"] for problem in status.get("problems", []) if problem["code"] == "StandbyMissing"]
+        missing = [problem["reason"] for problem in status.get("problems", []) if problem["code"] == "NotFaultTolerant"]
         return missing if len(proxies) >= expected else [f"only {len(proxies)} of {expected} proxies have their configuration"]
 
     def logs(self):
@@ -221,8 +221,8 @@ class Hosts(Deployment):
         if "mesh" in self.options:
             self.start_mesh()
 
-    def voters(self):
-        members = json.loads(output_of(self.torii("global", "members", "-o=json")))["members"]
+    def voters(self, at="global"):
+        members = json.loads(output_of(self.torii("global" if at == "global" else "zone", "members", "-o=json", at=at)))["members"]
         return [member["name"] for member in members if member["voter"]]
 
     def join(self, host, parts, *role, at="global"):
@@ -237,18 +237,16 @@ class Hosts(Deployment):
             self.add_context("west", directory)
             return
         self.save_token("west-zone", "zone-token", "--zone=west")
-        self.start_zone("west", "west-zone")
-        if "standby" in self.options:
-            self.servers["west"].append((ADDRESSES["standby"], 5692))
+        further = ("west-2", "west-3") if "zone-nodes" in self.options else ()
+        self.start_zone("west", "west-zone", *(["--raft"] if further else []))
+        self.servers["west"] += [(ADDRESSES[node], 5692) for node in further]
         self.add_context("west", directory)
-        if "standby" in self.options:
-            self.services["west-zone"].disable(is_graceful=True)
-            (self.host("standby").disk / "zone").mkdir(mode=0o700)
-            for name in ("ca.crt", "ca.key", "tunnel.pem", "own.backup", "admin-token"):
-                shutil.copy(directory / name, self.hosts["standby"].disk / "zone")
-            self.start_zone("west", "west-zone", f"--peer=https://{ADDRESSES['standby']}:5692")
-            self.start_zone("standby", "standby", f"--peer=https://{ADDRESSES['west']}:5692")
-            wait_until(lambda: self.rest("/meshes/default", at="west").status == 200, START_SECONDS, 0.5)
+        for node in further:
+            token = DIR / f"{node}-join.token"
+            token.touch(mode=0o600)
+            token.write_text(output_of(self.torii("zone", "members", "add", f"{node}={ADDRESSES[node]}", at="west")))
+            self.start_zone(node, node, f"--join={ADDRESSES['west']}", f"--join-token-file={token}")
+            wait_until(lambda: node in self.voters("west"), START_SECONDS, 0.5)
         self.start_gateway("west-gateway", "west")
 
     def start_zone(self, host, part, *flags):
@@ -289,7 +287,15 @@ class Hosts(Deployment):
         return run_program([*host.enter, self.binary, *arguments], HOME=str(host.disk), TMPDIR=str(self.root))
 
     def metrics(self, at="global"):
-        return request(self.servers[at][0][0], "/metrics", port=5680 if at == "global" else 5690, source=None, timeout=5).body.decode()
+        def scrape(address):
+            return request(address, "/metrics", port=5680 if at == "global" else 5690, source=None, timeout=5).body.decode()
+
+        if at == "west" and "zone-nodes" in self.options:
+            # Only the leader has the metrics of the zone.
+            for node in self.rest("/torii/status", at=at).echo["nodes"]:
+                if node["leader"]:
+                    return scrape(node["address"].partition(":")[0])
+        return scrape(self.servers[at][0][0])
 
     def is_atomic(self, owner):
         """Returns whether the owner uses `torii apply`. A file that was refused may still be applied later."""

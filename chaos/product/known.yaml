@@ -91,14 +91,6 @@ P35:
     api: MeshGatewayRoute
     steps: [stop replica, partition replica reset, end oldest]
 
-P36:
-  summary: A failover to the standby loses a write.
-  symptoms:
-    - {checks: [write-lost], when: [standby, impaired standby | impaired west-zone, "*write-in-zone west | *keep-writing west"]}
-  history:
-    options: [separate-parts, standby]
-    steps: [stop standby, write-in-zone west, power-off west-zone, end oldest, wait 20]
-
 P37:
   summary: A proxy whose token could not be renewed in time is locked out for good.
   symptoms:

@@ -33,10 +33,11 @@ CHECKS = {
 }
 PROPERTIES = tuple(dict.fromkeys(CHECKS.values()))
 GLOBAL_NODES = {"global", "node-2", "node-3"}
+WEST_NODES = {"west-zone", "west-2", "west-3"}
 
 
 def zone_of(part):
-    return "west" if part.startswith("west") or part in ("standby", "sidecar", "ingress") else "east"
+    return "west" if part.startswith("west") or part in ("sidecar", "ingress") else "east"
 
 
 class Flow(NamedTuple):
@@ -151,7 +152,7 @@ class State:
 
     def gets_changes(self, proxy):
         zone = zone_of(proxy)
-        parts = {proxy, f"{zone}-zone", f"{zone}-link", *(["standby"] if zone == "west" else [])}
+        parts = {proxy, f"{zone}-zone", f"{zone}-link", *(WEST_NODES if zone == "west" else [])}
         return self.can_write and not self.impaired & parts
 
     def mistakes(self):

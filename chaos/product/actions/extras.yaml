@@ -99,6 +99,9 @@ commands:
     - {command: global members remove, arguments: node-7, codes: [0, 1]}
     - {command: global accept-kuma-zone, arguments: west, codes: [0, 1]}
     - {command: global adopt-zone, arguments: west --accept, codes: [0, 1]}
+    - {command: zone members add, arguments: west-9=10.0.0.119, at: west, codes: [0, 1]}
+    - {command: zone members remove, arguments: west-7, at: west, codes: [0, 1]}
+    - {command: zone members transfer-leader, arguments: west-7, at: west, codes: [0, 1]}
     - {command: zone accept-global, at: west, codes: [0, 1]}
     - {command: migrate, arguments: "--from=https://10.1.9.2:5681", codes: [1]}
     - {command: migrate take-over, arguments: west --file=$DIR/resources/base.yaml, codes: [1, 3]}

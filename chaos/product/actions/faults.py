@@ -10,7 +10,7 @@ from chaos.product.actions.writes import apply
 from chaos.product.deployment import output_of
 from chaos.product.hosts import ADDRESSES, run
 from chaos.product.model import PLATFORM, ZONES, service_name
-from chaos.product.oracle import Flow, zone_of
+from chaos.product.oracle import WEST_NODES, Flow, zone_of
 from chaos.product.session import PATIENCE_SECONDS, require
 
 PROCESS_FAULTS = ("kill", "stop", "freeze", "power-off")
@@ -136,18 +136,26 @@ def partition(session, part, manner):
     """Cuts a part off from the control plane above it, or from its peers. `one-way` drops only what it would receive."""
     host, impaired = service_of(session, part).host, {part}
     require(("partition", part) not in session.faults)
-    if part == "standby":
-        peers = f"{{ {ADDRESSES['west']}, {ADDRESSES['standby']} }}"
-        match, impaired = f"ip saddr {peers} ip daddr {peers} tcp PORT 5692", {"standby", "west-zone"}
-    elif part.endswith("-zone"):
+    if part.endswith("-zone"):
         match, impaired = f"ip ADDRESS {host.address} tcp PORT 5685", {f"{zone_of(part)}-link"}
     elif part == "global" or part.startswith("node"):
         match = "tcp PORT { 5685, 5686 }"
     else:
         match = f"ip ADDRESS {host.address} tcp PORT 5678"
         impaired = {"sidecar", "ingress"} if host.name == "stock" else {part}
+    hosts = [host]
+    if part == "west-zone" and "zone-nodes" in session.state.options:
+        hosts, match = [service_of(session, node).host for node in sorted(WEST_NODES)], "tcp PORT 5685"
     impair(session, impaired)
-    cut(session, part, [host], match, manner)
+    cut(session, part, hosts, match, manner)
+
+
+@action()
+def partition_node(session, part, manner):
+    """Cuts a node of west off from the others. Its clients and the global control plane still reach it."""
+    require("zone-nodes" in session.state.options and ("partition", f"{part}-peers") not in session.faults)
+    impair(session, [part])
+    cut(session, f"{part}-peers", [service_of(session, part).host], "tcp PORT 5696", manner)
 
 
 @action()
@@ -178,7 +186,7 @@ def lag_node(session):
 def apply_and_rewind_zone(session):
     """Writes the edits. The zone west then restarts with its data from before, and cannot reach the global control plane."""
     service = service_of(session, "west-zone")
-    require(session.edited and session.is_calm and not session.faults and "standby" not in session.state.options)
+    require(session.edited and session.is_calm and not session.faults and "zone-nodes" not in session.state.options)
     data, older = service.host.disk / "zone", service.host.disk / "older-zone"
     service.signal(signal.SIGSTOP, "west-zone")
     run("cp", "--archive", data, older)

@@ -48,8 +48,7 @@ def recover(session):
     must_recover(session, "status is not green", lambda: checks.not_green(session.surfaces.problems))
     must_recover(session, "the deployment is incomplete", session.deployment.missing_parts)
     must_recover(session, "a write cannot be checked", lambda: checks.facts_hold(session) or checks.copies_are_right(session))
-    # The leader of a zone exits to become the standby.
-    checks.processes_have_stayed(session, state.impaired | ({"standby", "west-zone"} if state.impaired & {"standby", "west-zone"} else set()))
+    checks.processes_have_stayed(session, state.impaired)
     expect_everything(session)
     must_recover(session, "requests fail", lambda: [f"{client.flow} gets {list(client.results)[-1:]}" for client in checks.unconfirmed(session)])
     if session.episode:

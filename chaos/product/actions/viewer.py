@@ -13,7 +13,7 @@ from chaos.product.session import UNAVAILABLE, require
 # The reports, and the kinds that hold or use a secret.
 RELEVANT = re.compile("^/torii|secrets|/dataplanes/|authenticationpolicies|/gateways|/meshgateways$")
 # These stream their answers.
-WATCHES = re.compile("watch|/gateway-api/status|/standby")
+WATCHES = re.compile("watch|/gateway-api/status")
 
 
 def leaves(value, pointer=""):
