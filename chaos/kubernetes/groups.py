@@ -71,7 +71,6 @@ def tenants_group(clusters):
 
 @group
 def production_group(clusters):
-    # The first installation creates the class's parameters in another way than an upgrade.
     value = "gatewayApi.parameters.resources.requests.cpu=11m"
     return install_with_gateway_api(clusters.start(), value, flags=["--wait", "--timeout=9m"])
 

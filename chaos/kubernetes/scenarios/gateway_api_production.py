@@ -31,6 +31,13 @@ def test_gateway_api_production(cluster):
         lambda: http_get(address, "/text", port=80, host="hello.example.com") == "hello" and '"GET /text ' in logs(cluster),
     )
 
+    # Only the first revision was installed without Torii's CRDs.
+    cluster.helm("rollback", "torii", "1", "--namespace", "torii-system")
+    cluster.wait_until(
+        "the Gateway has the defaults of the first revision",
+        lambda: not cluster.kubectl("get -n demo meshaccesslogs -o name").stdout and cluster.condition(EDGE, "Accepted")[0] == "True",
+    )
+
     cluster.run_command(["bash", "-euxc", node_class + move])
     assert addresses(cluster) == [cluster.network.node_ip], addresses(cluster)
     kinds = "deployments,daemonsets,poddisruptionbudgets,meshaccesslogs -l app.kubernetes.io/managed-by=torii-kube"

@@ -41,6 +41,7 @@ rules:
   - { apiGroups: [""], resources: [pods], verbs: [patch] }
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch] }
   - { apiGroups: [""], resources: [secrets], verbs: [get] }
+  - { apiGroups: [""], resources: [configmaps], verbs: [list, watch] }
   - { apiGroups: [apps, policy], resources: [daemonsets, poddisruptionbudgets], verbs: [list, watch] }
   - { apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list, watch] }
   - { apiGroups: [torii.io, gateway.networking.k8s.io], resources: ["*"], verbs: [list, watch] }

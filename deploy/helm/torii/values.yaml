@@ -256,7 +256,7 @@ gatewayApi:
   # which the chart does not install. If you install them later, run `helm upgrade`.
   createClasses: true
   # The defaults of all Gateways of the class `torii`, as the `spec` of a GatewayParameters object, such as
-  # `{accessLog: Json, replicas: 2}`. Requires `createClasses`, and `--wait` for the first installation.
+  # `{accessLog: Json, replicas: 2}`. Requires `createClasses`.
   parameters: {}
 
 # The ClusterRole `torii-tenant`, with the kinds that the owner of a namespace can safely write.

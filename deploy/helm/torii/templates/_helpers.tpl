@@ -167,3 +167,24 @@ readinessProbe:
 true
 {{- end -}}
 {{- end }}
+
+{{/* Rejects unknown fields and values out of range. Takes a path, the schema from a CRD and the value. */}}
+{{- define "torii.checkSchema" -}}
+{{- $path := first . }}
+{{- $schema := index . 1 }}
+{{- $value := last . }}
+{{- if kindIs "invalid" $value }}
+{{- else if and $schema.enum (not (has $value $schema.enum)) }}
+{{- fail (printf "%s is %v, but must be one of %v" $path $value $schema.enum) }}
+{{- else if and $schema.minimum (lt (float64 $value) (float64 $schema.minimum)) }}
+{{- fail (printf "%s is %v, but must be at least %v" $path $value $schema.minimum) }}
+{{- else if and $schema.properties (kindIs "map" $value) }}
+{{- range $name, $field := $value }}
+{{- if hasKey $schema.properties $name }}
+{{- include "torii.checkSchema" (list (print $path "." $name) (get $schema.properties $name) $field) }}
+{{- else if not (get $schema "x-kubernetes-preserve-unknown-fields") }}
+{{- fail (printf "%s.%s is unknown. Use one of %v" $path $name (keys $schema.properties | sortAlpha)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

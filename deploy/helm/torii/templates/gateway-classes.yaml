@@ -8,21 +8,23 @@
 {{- if $isGlobal }}
 {{- fail "gatewayApi.parameters has no effect in global mode, which runs no gateways. Set it in each zone" }}
 {{- end }}
-apiVersion: torii.io/v1alpha1
-kind: GatewayParameters
+{{- range $text := $.Files.Get "files/crds.yaml" | splitList "---\n" }}
+{{- if contains "name: gatewayparameters.torii.io" $text }}
+{{- $schema := (first (fromYaml $text).spec.versions).schema.openAPIV3Schema.properties.spec }}
+{{- include "torii.checkSchema" (list "gatewayApi.parameters" $schema $.Values.gatewayApi.parameters) }}
+{{- end }}
+{{- end }}
+# Not a GatewayParameters object, because a release cannot contain both a CRD and its objects.
+apiVersion: v1
+kind: ConfigMap
 metadata:
-  name: torii
+  name: torii-gateway-parameters
   namespace: {{ $.Release.Namespace }}
-  labels: {{- include "torii.labels" $ | nindent 4 }}
-  {{- if not ($.Capabilities.APIVersions.Has "torii.io/v1alpha1/GatewayParameters") }}
-  # Only a hook can use a CRD of the same release, once `--wait` has seen it established. With the other two
-  # annotations, the next upgrade adopts the object.
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    meta.helm.sh/release-name: {{ $.Release.Name | quote }}
-    meta.helm.sh/release-namespace: {{ $.Release.Namespace | quote }}
-  {{- end }}
-spec: {{- toYaml . | nindent 2 }}
+  labels:
+    torii.io/gateway-parameters: "true"
+    {{- include "torii.labels" $ | nindent 4 }}
+data:
+  spec: {{ toJson . | quote }}
 ---
 {{- end }}
 apiVersion: gateway.networking.k8s.io/v1
@@ -34,6 +36,6 @@ spec:
   controllerName: torii.io/gateway-controller
   description: Gateways that {{ $isGlobal | ternary "every zone" "this cluster" }} serves
   {{- if .Values.gatewayApi.parameters }}
-  parametersRef: {group: torii.io, kind: GatewayParameters, name: torii, namespace: {{ .Release.Namespace | quote }}}
+  parametersRef: {group: "", kind: ConfigMap, name: torii-gateway-parameters, namespace: {{ .Release.Namespace | quote }}}
   {{- end }}
 {{- end }}

@@ -11,6 +11,7 @@ use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::core::{PartialObjectMeta, Selector};
@@ -33,7 +34,7 @@ use super::cleanup::{delete_if_class_changed, delete_owned};
 use super::daemon_set::{ObservedDaemonSet, node_addresses};
 use super::desired::{DesiredGateway, object_name, owner_reference, selector};
 use super::parameters::GatewayParameters;
-use super::references::{class_target, read_for_gateway, referenced_name};
+use super::references::{CONFIG_MAP_LABEL, class_target, read_for_gateway, referenced_name};
 use super::status::addresses;
 use crate::cluster::{
     CachedObjectChange, NamespacedName, ObjectCache, namespaced_name, watch_config,
@@ -103,6 +104,17 @@ pub(crate) fn start(
     });
     let shared = || Arc::clone(&provisioner);
 
+    let mut config_maps = ObjectCache::<ConfigMap>::default();
+    let labeled = watch_config().labels(CONFIG_MAP_LABEL);
+    let this = shared();
+    let config_map_changes = context
+        .scope
+        .watch_builtin::<ConfigMap>(&context.client, labeled, &context.readiness)
+        .flat_map(move |event| stream::iter(config_maps.apply(event)))
+        .filter_map(|change| ready(CachedObjectChange::into_latest(change)))
+        .flat_map(move |config_map| {
+            stream::iter(this.on_parameters(&namespaced_name(&*config_map)))
+        });
     let (this, mut cache) = (shared(), ObjectCache::<GatewayParameters>::default());
     let api = Api::all(context.client.clone());
     let parameter_changes = context
@@ -121,6 +133,7 @@ pub(crate) fn start(
     let controller =
         Controller::for_stream_with(gateway_changes.map(Ok), gateways, gateway_kind())
             .reconcile_on(owned_changes)
+            .reconcile_on(config_map_changes)
             .reconcile_on(stream::select(parameter_changes, key_changes))
             .with_config(controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES))
             .run(

@@ -3,7 +3,8 @@
 //! They are not read from a cache, which would never sync if their CRD is missing. Each function
 //! fails if a request does, and otherwise returns the parameters or why they cannot be used.
 
-use kube::{Api, Resource as _};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{Api, Resource as _, ResourceExt as _};
 use torii_resource::gateway_api::{Gateway, ObjectRef};
 
 use super::parameters::{GatewayParameters, ReferencedParameters};
@@ -13,6 +14,36 @@ use crate::gateway_instance::InstanceContext;
 
 const GATEWAY_FIELD: &str = "spec.infrastructure.parametersRef";
 const CLASS_FIELD: &str = "spec.parametersRef";
+/// Marks the ConfigMaps that hold the parameters of a class, so that only those are watched. Unlike
+/// a custom resource, a ConfigMap can be part of the Helm release that installs the CRDs.
+pub(super) const CONFIG_MAP_LABEL: &str = "torii.io/gateway-parameters";
+
+#[derive(Debug, thiserror::Error)]
+enum ConfigMapError {
+    #[error("not found. Create it, or remove the reference")]
+    NotFound,
+    #[error("metadata.labels: {CONFIG_MAP_LABEL} is missing. Add it with any value")]
+    NoLabel,
+    #[error("data.spec: {0}. Set it to the spec of a GatewayParameters object in JSON")]
+    Invalid(#[from] serde_path_to_error::Error<serde_json::Error>),
+}
+
+fn is_config_map(reference: &ObjectRef) -> bool {
+    reference.group.is_empty() && reference.kind.as_deref() == Some("ConfigMap")
+}
+
+fn parse_config_map(config_map: Option<ConfigMap>) -> Result<GatewayParameters, ConfigMapError> {
+    let config_map = config_map.ok_or(ConfigMapError::NotFound)?;
+    if !config_map.labels().contains_key(CONFIG_MAP_LABEL) {
+        return Err(ConfigMapError::NoLabel);
+    }
+    let data = config_map.data.unwrap_or_default();
+    let mut json = serde_json::Deserializer::from_str(data.get("spec").map_or("", String::as_str));
+    Ok(GatewayParameters {
+        metadata: config_map.metadata,
+        spec: serde_path_to_error::deserialize(&mut json)?,
+    })
+}
 
 /// Returns the name of the GatewayParameters in the Gateway's namespace that it references, if any.
 ///
@@ -26,12 +57,16 @@ pub(super) fn referenced_name(gateway: &Gateway) -> Result<Option<&str>, String>
     name.transpose()
 }
 
-/// Returns the GatewayParameters that a class references.
+/// Returns the GatewayParameters or ConfigMap that a class references.
 ///
 /// # Errors
 /// Returns a message if the reference is to another kind or has no namespace.
 pub(super) fn class_target(reference: &ObjectRef) -> Result<NamespacedName, String> {
-    let name = checked_name(CLASS_FIELD, reference)?;
+    let name: &str = if is_config_map(reference) {
+        &reference.name
+    } else {
+        checked_name(CLASS_FIELD, reference)?
+    };
     let namespace = reference.namespace.clone().ok_or_else(|| {
         format!("{CLASS_FIELD}.namespace: is missing. Set it to the namespace of GatewayParameters {name}")
     })?;
@@ -83,10 +118,17 @@ pub(super) async fn read_for_class(
     if let Some(refusal) = context.scope.refusal(&namespace) {
         return Ok(Err(format!("{CLASS_FIELD}: {refusal}")));
     }
-    let parameters = read(context, CLASS_FIELD, &namespace, &name).await?;
+    let kind = reference.kind.as_deref().unwrap_or_default();
+    let parameters = if is_config_map(reference) {
+        let api = Api::<ConfigMap>::namespaced(context.client.clone(), &namespace);
+        parse_config_map(api.get_opt(&name).await?)
+            .map_err(|error| format!("{CLASS_FIELD}: {kind} {namespace}/{name}: {error}"))
+    } else {
+        read(context, CLASS_FIELD, &namespace, &name).await?
+    };
     Ok(parameters.and_then(|parameters| {
         let checked = parameters.clone().settings();
-        checked.map_err(|error| format!("GatewayParameters {namespace}/{name}: {error}"))?;
+        checked.map_err(|error| format!("{kind} {namespace}/{name}: {error}"))?;
         Ok(parameters)
     }))
 }
@@ -105,4 +147,25 @@ async fn read(
         )),
         Err(error) => return Err(error),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn labeled_config_map_holds_class_parameters() {
+        let parse = |label: &str, spec: &str| {
+            let object =
+                json!({ "metadata": { "labels": { label: "" } }, "data": { "spec": spec } });
+            parse_config_map(serde_json::from_value(object).unwrap())
+        };
+        let parameters = parse(CONFIG_MAP_LABEL, r#"{"replicas": 2}"#).unwrap();
+        assert_eq!(parameters.settings().unwrap().spec.replicas, Some(2));
+        let error = parse(CONFIG_MAP_LABEL, r#"{"replicas": "two"}"#).unwrap_err();
+        assert!(error.to_string().contains("replicas"), "{error}");
+        assert!(matches!(parse("app", "{}"), Err(ConfigMapError::NoLabel)));
+    }
 }
