@@ -1,5 +1,6 @@
 //! Backup files of the global control plane, written by the CLI or on a schedule.
 
+pub mod recovery;
 pub mod schedule;
 
 use std::fs::File;

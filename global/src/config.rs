@@ -117,6 +117,10 @@ pub struct GlobalFlags {
     /// Private key (PEM) of --api-cert-file
     #[arg(long, env = "TORII_GLOBAL_API_KEY_FILE", value_name = "FILE")]
     pub api_key_file: Option<PathBuf>,
+    /// Directory in which this node keeps a current, unencrypted backup. A node that would create a new
+    /// cluster restores it instead
+    #[arg(long, env = "TORII_GLOBAL_RECOVERY_DIR", value_name = "DIR")]
+    pub recovery_dir: Option<PathBuf>,
     /// YAML file with the OpenID Connect providers for `torii login`, the console and CI jobs
     #[arg(long, env = "TORII_GLOBAL_OIDC_CONFIG", value_name = "FILE")]
     pub oidc_config: Option<PathBuf>,
@@ -215,6 +219,8 @@ pub struct GlobalConfig {
     pub api_cert_file: Option<PathBuf>,
     /// The private key of `api_cert_file`.
     pub api_key_file: Option<PathBuf>,
+    /// See [`crate::backup::recovery`].
+    pub recovery_dir: Option<PathBuf>,
     /// File with the providers for single sign-on.
     pub oidc_config: Option<PathBuf>,
     /// The private networks that the URLs of tenants may reach.
@@ -334,6 +340,7 @@ impl GlobalFlags {
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
             api_key_file: self.api_key_file.or(file.api_key_file),
+            recovery_dir: self.recovery_dir.or(file.recovery_dir),
             oidc_config: self.oidc_config.or(file.oidc_config),
             tenant_networks: TenantNetworks::parse(&settings::flags_or_file(
                 self.tenant_networks,

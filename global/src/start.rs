@@ -38,6 +38,7 @@ use torii_telemetry::metrics::{Metrics, MetricsError};
 
 use crate::admission::GlobalAdmissionHooks;
 use crate::backup;
+use crate::backup::recovery::{self, RecoveryError};
 use crate::bootstrap;
 use crate::ca_rotation;
 use crate::cluster::cluster_id;
@@ -89,6 +90,9 @@ pub enum GlobalStartError {
         "this node has lost its data and was the only member of its cluster. Create a new cluster with `torii global init` and restore a backup into it"
     )]
     DataLost,
+    /// The backup in the recovery directory cannot be restored.
+    #[error("--recovery-dir: {0}. To create a new cluster, empty that directory")]
+    Recovery(#[from] RecoveryError),
     /// The metrics recorder cannot be installed.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
@@ -157,6 +161,13 @@ pub async fn run(
     let mut store_config = store::config(&node_dir, config.store_dir(), config.raft_timeouts);
     config.history.apply(&mut store_config);
     let store = store::open(store_config.clone(), &dialer).await?;
+    if let Some(dir) = &config.recovery_dir {
+        if !multi_node && node_dir.bootstrap_secrets.is_some() && recovery::exists(dir) {
+            Box::pin(recovery::restore_store(dir, &store)).await?;
+        }
+        let backups = recovery::run(dir.clone(), store.clone(), node_dir.ca_pem.clone());
+        tasks.spawn_loop("recovery directory", backups);
+    }
     let audit_log = AuditLog::open(config.audit.clone(), format!("node {node}"));
     let shared = SharedStatus::new(&node, shutdown.token());
     let keys = TokenKeys::new(&store);
@@ -394,13 +405,23 @@ fn load_single_node_dir(
 ) -> Result<NodeDir, GlobalStartError> {
     let path = config.node_dir();
     let has_data = store::has_data(&config.store_dir());
+    let backup = config
+        .recovery_dir
+        .as_ref()
+        .filter(|dir| recovery::exists(dir));
     if !NodeDir::exists(&path) {
+        if let Some(dir) = backup {
+            recovery::restore_ca(dir, &path)?;
+        }
         // The keys of user tokens, zone tokens and the default mesh's dataplane tokens.
         SigningKey::prepare(3);
     }
     let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
     let (node_dir, admin) = tokio::task::block_in_place(create)?;
-    if let Some(admin) = &admin {
+    // The restored signing keys would reject the new token.
+    if backup.is_none()
+        && let Some(admin) = &admin
+    {
         on_bootstrap(admin);
     }
     Ok(node_dir)

@@ -43,6 +43,7 @@ pub(crate) use encode::Encoder;
 pub(crate) use hold::{adopt, has_only_defaults, report_hold};
 pub(crate) use mesh_placement::{may_end_placement, placement_keys, reconcile_placements};
 pub(crate) use preview::{ZonePreview, preview};
+pub(crate) use recovery::restored_senders;
 pub(crate) use registry::ZoneRegistry;
 pub(crate) use resync::resync;
 pub(crate) use secret_placement::{secret_placements, withheld_secret_problems};

@@ -41,6 +41,13 @@ pub(super) fn sender_metadata(
         .then(|| (metadata_key, torii.then(Bytes::new)))
 }
 
+/// Returns the metadata that marks the Torii zones of a restored backup, which has no metadata.
+pub(crate) fn restored_senders(view: &View) -> BTreeMap<String, Option<Bytes>> {
+    super::zone_type_keys(view)
+        .map(|zone| (metadata_key(&zone.name), Some(Bytes::new())))
+        .collect()
+}
+
 /// Returns the zone's own resources, grouped by the KDS type that carries them back.
 pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, EntrySet> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();

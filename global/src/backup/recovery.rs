@@ -1,0 +1,214 @@
+//! `--recovery-dir`: a current backup and the CA certificate, from which a node without data continues
+//! as the same cluster (decision 019).
+
+use std::fs::{self, File};
+use std::io::{self, BufReader};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use torii_auth::local_ca::{self, CA_CERTIFICATE, LocalCaError};
+use torii_auth::tls::{Ca, TlsError, write_private};
+use torii_cluster::ca_state::{self, CA_KEY};
+use torii_resource::ResourceKey;
+use torii_resource::kinds::GlobalSecret;
+use torii_runtime::clock;
+use torii_store::backup::{Backup, write_view};
+use torii_store::{ClusterVersion, Proposal, Restore, Store, View};
+
+use crate::cluster::cluster_id;
+use crate::zones;
+
+const BACKUP_FILE: &str = "state.backup";
+/// Keeps a staged part below the size limit of a log entry.
+const PART_BYTES: usize = 1 << 20;
+/// Allowance for the key and the labels of a resource.
+const METADATA_BYTES: usize = 1024;
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a backup as a multiple of its duration, so that backups use 2% of one CPU at most.
+const PAUSE_FACTOR: u32 = 50;
+
+/// Why a cluster cannot continue from its recovery directory.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// A file is missing or damaged.
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    /// The backup is not that of a global control plane.
+    #[error("{BACKUP_FILE} lacks the key of the cluster CA")]
+    NoCaKey,
+    /// The CA certificate is invalid, or belongs to another cluster.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The CA cannot be written to the node directory.
+    #[error(transparent)]
+    Ca(#[from] LocalCaError),
+    /// The resources cannot be stored.
+    #[error(transparent)]
+    Store(#[from] torii_store::Error),
+}
+
+/// Returns whether `dir` has a backup.
+pub(crate) fn exists(dir: &Path) -> bool {
+    dir.join(BACKUP_FILE).exists()
+}
+
+fn read(dir: &Path) -> io::Result<Backup> {
+    Backup::read(BufReader::new(File::open(dir.join(BACKUP_FILE))?), None)
+}
+
+/// Writes the cluster's issuing CA to a new node directory.
+pub(crate) fn restore_ca(dir: &Path, node_dir: &Path) -> Result<(), RecoveryError> {
+    let view: View = read(dir)?.resources.into_iter().collect();
+    let key = view
+        .get(&ResourceKey::of::<GlobalSecret>("", CA_KEY))
+        .and_then(|secret| secret.decode::<GlobalSecret>().ok()?.data)
+        .ok_or(RecoveryError::NoCaKey)?;
+    // The store has the certificate only from the first rotation on.
+    let certificate = match ca_state::load(&view) {
+        Some(rotation) => rotation
+            .trust_bundle
+            .trusted
+            .first()
+            .cloned()
+            .unwrap_or_default(),
+        None => fs::read_to_string(dir.join(CA_CERTIFICATE))?,
+    };
+    let ca = Ca::from_pem(&certificate, &String::from_utf8_lossy(&key))?;
+    fs::create_dir_all(node_dir)?;
+    Ok(local_ca::save(&ca, node_dir)?)
+}
+
+/// Restores the backup, unless the store already belongs to a cluster.
+pub(crate) async fn restore_store(dir: &Path, store: &Store) -> Result<(), RecoveryError> {
+    if cluster_id(&store.linearizable().await?).is_some() {
+        return Ok(());
+    }
+    store
+        .raise_cluster_version(ClusterVersion::supported(), None)
+        .await?;
+    let Backup { header, resources } = read(dir)?;
+    let mut restore = Restore {
+        id: 1,
+        parts: 0,
+        revision: header.revision,
+        epoch: header.epoch,
+        keep: Vec::new(),
+        by: "recovery".to_owned(),
+    };
+    let mut remaining = resources.into_iter();
+    while !remaining.as_slice().is_empty() {
+        let mut part = Vec::new();
+        let mut size = 0;
+        while size < PART_BYTES
+            && let Some(resource) = remaining.next()
+        {
+            size += resource.spec.len() + METADATA_BYTES;
+            part.push(resource);
+        }
+        store.stage(restore.id, restore.parts, part).await?;
+        restore.parts += 1;
+    }
+    store.restore(restore).await?;
+    // A zone on the same disk needs its resources back.
+    let metadata = zones::restored_senders(&store.view());
+    if !metadata.is_empty() {
+        store
+            .propose(Proposal {
+                metadata,
+                ..Proposal::default()
+            })
+            .await?;
+    }
+    tracing::warn!(revision = %header.revision, time = %header.time, "recovered the cluster from its backup; later writes are lost");
+    Ok(())
+}
+
+fn save(dir: &Path, view: &View, ca_pem: &str) -> io::Result<()> {
+    // A node that is still joining has nothing to recover from.
+    if cluster_id(view).is_none() {
+        return Ok(());
+    }
+    fs::create_dir_all(dir)?;
+    let certificate = dir.join(CA_CERTIFICATE);
+    if !fs::read_to_string(&certificate).is_ok_and(|saved| saved == ca_pem) {
+        write_private(&certificate, ca_pem.as_bytes())?;
+    }
+    let mut backup = Vec::new();
+    write_view(&mut backup, view, clock::now())?;
+    write_private(&dir.join(BACKUP_FILE), &backup)
+}
+
+/// Keeps `dir` up to date until the store stops.
+pub(crate) async fn run(dir: PathBuf, store: Store, ca_pem: String) {
+    loop {
+        let view = store.view();
+        let revision = view.revision();
+        let started = Instant::now();
+        let saved = tokio::task::block_in_place(|| save(&dir, &view, &ca_pem));
+        drop(view);
+        tokio::time::sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
+        if let Err(error) = saved {
+            tracing::warn!(%error, "failed to update --recovery-dir; retrying");
+        } else if store.watch(revision).next().await.is_none() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_cluster::init::init_single_node;
+    use torii_reconcile::ReconcileStatus;
+    use torii_store::StoreConfig;
+
+    use super::*;
+    use crate::bootstrap;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn node_without_data_continues_as_same_cluster() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        let init = |name: &str| {
+            init_single_node(&path(name), [127, 0, 0, 1].into(), &[], clock::now(), false)
+                .unwrap()
+                .0
+        };
+        let lost = Store::open(StoreConfig::single("a", path("lost")), None)
+            .await
+            .unwrap();
+        let node = init("lost-node");
+        let dir = path("recovery");
+        save(&dir, &lost.view(), &node.ca_pem).unwrap();
+        assert!(!exists(&dir));
+        let secrets = node.bootstrap_secrets.unwrap();
+        bootstrap::run(
+            lost.clone(),
+            "id".to_owned(),
+            secrets,
+            path("lost-node"),
+            ReconcileStatus::default(),
+        )
+        .await
+        .unwrap();
+        save(&dir, &lost.view(), &node.ca_pem).unwrap();
+
+        restore_ca(&dir, &path("new-node")).unwrap();
+        assert_eq!(init("new-node").ca_pem, node.ca_pem);
+        let store = Store::open(StoreConfig::single("a", path("new")), None)
+            .await
+            .unwrap();
+        restore_store(&dir, &store).await.unwrap();
+        let view = store.view();
+        assert!(view.epoch() > lost.view().epoch());
+        for resource in lost.view().iter() {
+            assert_eq!(view.get(&resource.key).unwrap().spec, resource.spec);
+        }
+        restore_store(&dir, &store).await.unwrap();
+        assert_eq!(
+            store.view().epoch(),
+            view.epoch(),
+            "a store with data was replaced"
+        );
+    }
+}
