@@ -1,5 +1,6 @@
 """Installs the Helm chart and provides the shared fixture: a gateway, its route and a backend application."""
 
+import base64
 import json
 import pathlib
 
@@ -76,6 +77,27 @@ def is_pod_ready(cluster, pod, namespace=SYSTEM_NAMESPACE):
 def torii(cluster, arguments, container="global", pod="torii-control-plane-0"):
     """Runs `torii` in a control plane pod, like `kubectl exec`, and returns its output."""
     return cluster.node.pod(SYSTEM_NAMESPACE, pod).container(container).exec(["torii", *arguments.split()])
+
+
+def wait_until_saved(cluster, role, file):
+    """Waits until the Secret of the `global` or `zone` control plane has the backup `file` of the Lease's holder."""
+    lease = cluster.api.get(f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM_NAMESPACE}/leases/torii-kube")
+    container = cluster.node.pod(SYSTEM_NAMESPACE, lease["spec"]["holderIdentity"]).container(role)
+    path = container.proc() / "root/data/.local/share/torii" / file
+
+    def is_saved():
+        secret = cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/secrets/torii-{role}")
+        return base64.b64decode(secret["data"][path.name]) == path.read_bytes()
+
+    cluster.wait_until(f"the Secret torii-{role} is current", is_saved)
+
+
+def lose_volumes(cluster, *pods):
+    """Deletes control plane pods with their volumes, and waits until their replacements are ready."""
+    cluster.kubectl(["delete", "pvc", "-n", SYSTEM_NAMESPACE, "--wait=false", *(f"data-{pod}" for pod in pods)])
+    cluster.kubectl(["delete", "pod", "-n", SYSTEM_NAMESPACE, *pods])
+    for pod in pods:
+        cluster.wait_until(f"{pod} is ready with a new volume", lambda: is_pod_ready(cluster, pod))
 
 
 def install_standalone(cluster, *values, **options):

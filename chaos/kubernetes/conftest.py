@@ -18,7 +18,7 @@ import time
 import pytest
 
 from chaos.kubernetes.cluster import TEST_DIR, Clusters, is_isolated, prepare
-from chaos.kubernetes.gateway_api import download, integrations
+from chaos.kubernetes.gateway_api import download, integrations, pebble
 
 
 def pytest_addoption(parser):
@@ -74,6 +74,7 @@ def pytest_runtestloop(session):
     download("crds")
     if any(item.get_closest_marker("integrations") for item in session.items):
         integrations()
+        pebble()
 
     with tempfile.TemporaryDirectory() as directory, concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
         logs = {group: pathlib.Path(directory, group) for group in groups}

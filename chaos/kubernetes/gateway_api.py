@@ -5,7 +5,7 @@ import os
 import pathlib
 import subprocess
 
-from chaos.harness.files import code_blocks
+from chaos.harness.files import REPO_ROOT, code_blocks
 from chaos.kubernetes.chart import install, is_pod_ready
 from chaos.kubernetes.cluster import TEST_DIR
 from chaos.kubernetes.registry import PUBLIC
@@ -26,6 +26,15 @@ def integrations():
     if "TORII_INTEGRATIONS" not in os.environ:
         os.environ["TORII_INTEGRATIONS"] = subprocess.check_output([TEST_DIR / "install-integrations"], text=True).strip()
     return pathlib.Path(os.environ["TORII_INTEGRATIONS"])
+
+
+def pebble():
+    """Returns the path of Pebble, which chaos/edge also uses. The first call must be outside of `isolate`."""
+    path = pathlib.Path(os.environ.get("TORII_EDGE_TOOLS", REPO_ROOT / "target/tools/edge"), "pebble")
+    if not path.exists():
+        module = "github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3"
+        subprocess.run(["go", "install", module], env=os.environ | {"GOBIN": str(path.parent)}, check=True)
+    return path
 
 
 def run_after_quickstart(cluster, blocks):

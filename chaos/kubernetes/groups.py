@@ -11,7 +11,7 @@ from chaos.kubernetes.gateway_api import install_with_gateway_api
 from chaos.kubernetes.kuma import KumaZones
 from chaos.kubernetes.network import DualStackNetwork, Ipv6Network
 from chaos.kubernetes.scenarios.upgrade import install_previous_chart
-from chaos.kubernetes.zones import install_zone_with_standby, install_zones
+from chaos.kubernetes.zones import install_one_zone, install_zones
 
 # Each group has its own session.
 group = pytest.fixture(scope="session")
@@ -72,7 +72,10 @@ def tenants_group(clusters):
 @group
 def production_group(clusters):
     value = "gatewayApi.parameters.resources.requests.cpu=11m"
-    return install_with_gateway_api(clusters.start(), value, flags=["--wait", "--timeout=9m"])
+    cluster = clusters.start()
+    # Pebble runs on the node.
+    networks = f"controlPlane.envVars.TORII_ZONE_TENANT_NETWORKS={cluster.network.node_ip}/32"
+    return install_with_gateway_api(cluster, value, networks, flags=["--wait", "--timeout=9m"])
 
 
 @group
@@ -92,7 +95,7 @@ def failover_group(clusters):
 
 @group
 def rollouts_group(clusters):
-    return install_zone_with_standby(clusters)
+    return install_one_zone(clusters)
 
 
 @group

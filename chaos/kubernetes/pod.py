@@ -44,16 +44,6 @@ class Pod:
         for container in self.containers:
             container.crash()
 
-    def block_api_server(self, blocked=True):
-        """Drops the pod's traffic to the API server, or restores it. Other traffic is not affected."""
-        network = self.node.network
-        address = self.cluster.api.get("/api/v1/namespaces/default/services/kubernetes")["spec"]["clusterIP"]
-        rule = (
-            "table inet api_partition { chain out { type filter hook output priority 0;"
-            f" {network.nft_family} daddr {address} drop; }}; }}"
-        )
-        self.nft(rule if blocked else "delete table inet api_partition")
-
 
 class Container:
     def __init__(self, pod, name):

@@ -27,11 +27,11 @@ Zones = collections.namedtuple("Zones", "global_cluster east west")
 
 
 def install_zones(clusters, replicated, with_mesh_traffic=True):
-    """With `replicated`, the global control plane has three nodes and each zone has a standby.
+    """With `replicated`, the global control plane and the zone east have three nodes each.
 
     `with_mesh_traffic` adds a MeshGateway in east whose backend has a sidecar in west.
     """
-    global_pods, zone_pods = (PODS, PODS[:2]) if replicated else (PODS[:1], PODS[:1])
+    global_pods = PODS if replicated else PODS[:1]
     global_cluster = clusters.start(network_type=DualStackNetwork)
     run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}")
     east, west = clusters.start(network_type=DualStackNetwork), clusters.start()
@@ -40,8 +40,10 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
         run_script(global_cluster, status)
     global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
     apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE] if with_mesh_traffic else [MESH]))
+    proxies = [f"{kind}.replicas={2 if replicated else 1}" for kind in ("ingress", "egress")]
+    zone_pods = {east: global_pods, west: PODS[:1]}
     for zone, name in ((east, "east"), (west, "west")):
-        install_zone(global_cluster, zone, name, global_address, len(zone_pods))
+        install_zone(global_cluster, zone, name, global_address, len(zone_pods[zone]), *proxies)
     is_available = lambda zone, kind: zone.condition(
         f"/apis/apps/v1/namespaces/{SYSTEM_NAMESPACE}/deployments/torii-{kind}", "Available"
     )[0]
@@ -49,7 +51,7 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
         zone.wait_until(
             "the zone control plane, ingress and egress are ready",
             lambda: (
-                all(is_pod_ready(zone, pod) for pod in zone_pods)
+                all(is_pod_ready(zone, pod) for pod in zone_pods[zone])
                 and all(is_available(zone, kind) == "True" for kind in ("ingress", "egress"))
             ),
         )
@@ -61,7 +63,7 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
     return Zones(global_cluster, east, west)
 
 
-def install_zone_with_standby(clusters):
+def install_one_zone(clusters):
     """Installs Gateway API, one global node, and only the zone east, which has a MeshGateway and its backend."""
     global_cluster, east = clusters.start(), clusters.start()
     for cluster in (global_cluster, east):
@@ -72,8 +74,8 @@ def install_zone_with_standby(clusters):
     global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
     apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE]))
     values = "ingress.enabled=false", "egress.enabled=false", "dataPlane.sidecarContainer.resources.requests.cpu=10m"
-    install_zone(global_cluster, east, "east", global_address, 2, *values)
-    east.wait_until("the zone control plane is ready", lambda: all(is_pod_ready(east, pod) for pod in PODS[:2]))
+    install_zone(global_cluster, east, "east", global_address, 1, *values)
+    east.wait_until("the zone control plane is ready", lambda: is_pod_ready(east, PODS[0]))
     apply_when_available(east, "---\n".join([*APPLICATION, INSTANCE]))
     east.wait_until("the gateway responds", lambda: http_get(gateway_address(east)) == "first")
     return Zones(global_cluster, east, None)
@@ -88,7 +90,7 @@ def install_zone(global_cluster, zone, name, global_address, replicas, *values):
         f"GLOBAL={global_address}\n" + documented("mode=zone").replace("east", name),
         "egress.enabled=true",
         "egress.tokenSecretName=egress-token",
-        *(f"{kind}.replicas={replicas}" for kind in ("controlPlane", "ingress", "egress")),
+        f"controlPlane.replicas={replicas}",
         *values,
     )
     zone.kubectl(f"create secret generic egress-token -n {SYSTEM_NAMESPACE} --from-literal=token={token}")
@@ -108,9 +110,3 @@ def run_script(cluster, script, *values):
         helm() {{ command helm "$@" {shlex.join(helm_settings(values))}; }}
     """
     return cluster.run_command(["bash", "-euc", prelude + script]).stdout
-
-
-def leaders(zone):
-    """Returns the name and UID of each active zone control plane pod. There is exactly one, except during failover."""
-    pods = zone.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods?labelSelector=torii.io%2Factive")
-    return [(pod["metadata"]["name"], pod["metadata"]["uid"]) for pod in pods["items"]]

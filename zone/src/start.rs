@@ -87,7 +87,7 @@ use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters
 pub use kuma_import::KUMA_IMPORT_SECRET;
 use node::Node;
 pub use node::run;
-use stream_gates::{pause_periodically, refuse_until_ready};
+use stream_gates::{pause_periodically, refuse_until_ready, refuse_until_restored};
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -544,6 +544,7 @@ impl Components {
         if may_lack_state {
             streams = refuse_until_ready(streams, readiness, kds_client.status.subscribe());
         }
+        streams = refuse_until_restored(streams, &self.kds_client);
         if !self.is_leader {
             streams = pause_periodically(streams);
         }

@@ -13,7 +13,6 @@ from chaos.kubernetes.chart import (
 )
 from chaos.kubernetes.clients import curl, http_get
 from chaos.kubernetes.traefik import TRAEFIK, through_traefik
-from chaos.kubernetes.zones import leaders
 
 NAMESPACE, _, SERVICE = APPLICATION
 
@@ -59,7 +58,7 @@ def uses_egress(zone):
 def check_force_deleted_egress(zone):
     """The ZoneEgress of a force-deleted pod is removed, so that no traffic is routed to it."""
     pod = zone.node.pods(SYSTEM_NAMESPACE, "torii-egress")[0]
-    egresses = lambda: torii(zone, "get zoneegresses", container="zone", pod=leaders(zone)[0][0])
+    egresses = lambda: torii(zone, "get zoneegresses", container="zone")
     assert pod.name in egresses()
     # Otherwise the proxy could deregister itself.
     pod.simulate_node_failure()

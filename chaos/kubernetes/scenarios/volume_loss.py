@@ -1,10 +1,10 @@
-"""After a CA rotation, the first node of a global control plane loses its volume and rejoins the cluster."""
+"""After a CA rotation, the first node of a global control plane loses its volume and rejoins. Then all nodes lose theirs."""
 
 import json
 
 import pytest
 
-from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, torii
+from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, lose_volumes, torii, wait_until_saved
 
 NODES = [f"torii-control-plane-{number}" for number in range(3)]
 MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
@@ -26,9 +26,9 @@ def test_volume_loss(cluster):
     for container in ("global", "kube"):
         pod.container(container).crash()
     cluster.wait_until("the first node is down", lambda: not is_pod_ready(cluster, NODES[0]))
-    join_tokens = lambda: cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/secrets/torii-join-tokens")["data"]
+    join_tokens = lambda: cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/secrets/torii-join-tokens").get("data", {})
     # This step needs its own timeout, because the other nodes wait for more than a minute before issuing the token.
-    cluster.wait_until("the first node has a join token", lambda: NODES[0] in join_tokens())
+    cluster.wait_until("the first node has a join token", lambda: NODES[0] in join_tokens() or all_ready())
     cluster.wait_until("all nodes are ready again", all_ready)
     # Check the membership, because a node that bootstrapped a new cluster would also be ready.
     members = lambda: json.loads(torii(cluster, "global members -o json"))["members"]
@@ -41,6 +41,16 @@ def test_volume_loss(cluster):
         "the first node has the meshes from before and after the loss",
         lambda: {"before", "after"} <= set(torii(cluster, "get meshes").split()),
     )
+
+    def identity():
+        key = json.loads(torii(cluster, "get secret dataplane-token-signing-key-before-1 --mesh before -o json"))
+        return torii(cluster, "global ca --bundle"), key["creationTime"]
+
+    before = identity()
+    wait_until_saved(cluster, "global", "global/recovery/state.backup")
+    lose_volumes(cluster, *NODES)
+    assert identity() == before
+    assert len(members()) == len(NODES)
 
 
 def create_mesh(cluster, mesh):

@@ -1,11 +1,13 @@
-"""A three-node global control plane and a zone with a standby keep serving through failovers."""
+"""A global control plane and a zone of three nodes each keep serving through failures, and lose no acknowledged write."""
+
+import json
 
 import pytest
 
-from chaos.kubernetes.chart import APPLICATION, ROUTE, SYSTEM_NAMESPACE, gateway_address, is_pod_ready, torii
+from chaos.kubernetes.chart import APPLICATION, ROUTE, SYSTEM_NAMESPACE, gateway_address, is_pod_ready, lose_volumes, torii, wait_until_saved
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
 from chaos.kubernetes.pod import ExecError
-from chaos.kubernetes.zones import PODS, leaders
+from chaos.kubernetes.zones import PODS
 
 # A Dataplane without a Kubernetes object, so the zone cannot recreate it from the cluster.
 MANUAL_DATAPLANE = (
@@ -31,122 +33,56 @@ def test_zone_failover(zones):
         )
         assert_route_propagates(global_cluster, east, "successor")
         global_cluster.wait_until("all global nodes are ready", all_ready)
-        check_zone_failover(global_cluster, east)
-        check_failover_without_global(global_cluster, east)
+        token = check_failover_without_global(global_cluster, east)
         global_cluster.wait_until("all global nodes are ready after a full restart", all_ready)
         assert_route_propagates(global_cluster, east, "restarted")
-        global_cluster.wait_until(
-            "Dataplanes deleted during the global outage stay deleted",
-            lambda: sum("edge-gateway-" in line for line in torii(global_cluster, "get dataplanes").splitlines()) == 1,
-        )
-
-
-def check_zone_failover(global_cluster, zone):
-    """Another pod takes over the zone's identity when the leader is deleted, and when the leader's node fails."""
-    ((first, uid),) = leaders(zone)
-    zone.kubectl(f"delete pod {first} -n {SYSTEM_NAMESPACE} --wait=false")
-    # Wait for the handover, or the old leader could serve the next change. Compare UIDs, because the new leader may be
-    # the replacement pod with the same name.
-    zone.wait_until(
-        "another pod is the leader", lambda: leaders(zone) and uid not in [other for _, other in leaders(zone)]
-    )
-    assert_route_propagates(global_cluster, zone, "drained")
-    ((second, _),) = leaders(zone)
-    (standby,) = (pod for pod in PODS[:2] if pod != second)
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    zone.node.pod(SYSTEM_NAMESPACE, second).simulate_node_failure()
-    assert_route_propagates(global_cluster, zone, "node-failed")
-    assert [name for name, _ in leaders(zone)] == [standby]
-    # New proxies must be able to connect with tokens from either the failed leader or the new one.
-    zone.kubectl("scale meshgatewayinstance edge-gateway --replicas=3")
-    zone.wait_until(
-        "new gateway pods connect to the new leader",
-        lambda: (
-            zone.api.get("/apis/apps/v1/namespaces/default/deployments/edge-gateway")["status"].get("readyReplicas")
-            == 3
-        ),
-    )
-    zone.kubectl(f"delete pod {second} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
+        wait_until_saved(east, "zone", "zone-east/own.backup")
+        global_cluster.wait_until("the zone's write reaches the global", lambda: "last-write" in torii(global_cluster, "get dataplanes"))
+        lose_volumes(east, *PODS)
+        assert_route_propagates(global_cluster, east, "new-volumes")
+        assert_writes_survived(east, PODS[0], token)
 
 
 def check_failover_without_global(global_cluster, zone):
-    """The zone fails over and serves local changes while the global control plane is down."""
-    ((leader, _),) = leaders(zone)
-    (standby,) = (pod for pod in PODS[:2] if pod != leader)
-    exec_in_standby = lambda *args: zone.node.pod(SYSTEM_NAMESPACE, standby).container("zone").exec(list(args))
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    zone.wait_until(
-        "the standby has a snapshot of the leader's state",
-        lambda: exec_in_standby("ls", "/data/.local/share/torii/zone-east/standby.backup"),
-    )
+    """The leader's node fails right after a write and a revocation. Returns the revoked token."""
     scale = f"scale statefulset torii-control-plane -n {SYSTEM_NAMESPACE} --replicas="
     global_cluster.kubectl(f"{scale}0")
     global_cluster.wait_until(
         "the global control plane is down",
         lambda: not any(global_cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods/{pod}") for pod in PODS),
     )
-    zone.wait_until("a write is replicated to the standby", lambda: write_dataplane(zone, leader, "last-write") is None)
+    members = json.loads(shell(zone, PODS[0], "torii zone members -o json"))["members"]
+    (name,) = (member["name"] for member in members if member["leader"])
+    leader = PODS[0] if name == "east" else name
+    survivor = next(pod for pod in PODS if pod != leader)
+    token = shell(zone, leader, "torii generate user-token --name jo --group mesh-system:admin --valid-for 1h").strip()
+    shell(zone, leader, f"echo '{MANUAL_DATAPLANE % 'last-write'}' | torii apply -f - && torii tokens revoke --name jo")
     zone.node.pod(SYSTEM_NAMESPACE, leader).simulate_node_failure()
+
     zone.kubectl("apply -f -", "---\n".join(APPLICATION).replace("first", "second"))
-    zone.kubectl("scale meshgatewayinstance edge-gateway --replicas=1")
     zone.wait_until("the new leader adds a new backend pod", lambda: http_get(gateway_address(zone)) == "second")
-    assert "serving the previous control plane's state" in exec_in_standby("torii", "status")
-    assert "last-write" in exec_in_standby("torii", "get", "dataplanes")
+    assert_writes_survived(zone, survivor, token)
     zone.kubectl("delete deployment demo-app -n kuma-demo")
-    zone.wait_until(
-        "the deleted backend pod receives no traffic",
-        lambda: {http_get(gateway_address(zone)) for _ in range(20)} == {"first"},
-    )
+    only_first = lambda: {http_get(gateway_address(zone)) for _ in range(20)} == {"first"}
+    zone.wait_until("the deleted backend pod receives no traffic", only_first)
+
+    # The old leader returns with a store that lacks this write.
+    shell(zone, survivor, f"echo '{MANUAL_DATAPLANE % 'newer-write'}' | torii apply -f -")
     zone.kubectl(f"delete pod {leader} -n {SYSTEM_NAMESPACE} --force --grace-period=0")
-    check_api_server_partition(zone)
+    zone.wait_until("the old leader has the newer write", lambda: "newer-write" in shell(zone, leader, "torii get dataplanes"))
+    assert_writes_survived(zone, leader, token)
     global_cluster.kubectl(f"{scale}3")
+    return token
 
 
-def check_api_server_partition(zone):
-    """When a running leader is partitioned from the API server only, its proxies move to the new leader."""
-    ((partitioned, _),) = leaders(zone)
-    (successor,) = (pod for pod in PODS[:2] if pod != partitioned)
-    zone.wait_until("both pods are ready", lambda: all(is_pod_ready(zone, pod) for pod in PODS[:2]))
-    torii_in_pod = lambda pod, *args: zone.node.pod(SYSTEM_NAMESPACE, pod).container("zone").exec(["torii", *args])
-    # The leader waits for its standby before it responds, so a write without a warning shows that the standby is up.
-    zone.wait_until(
-        "the other pod is a standby", lambda: write_dataplane(zone, partitioned, "before-partition") is None
-    )
-    zone.node.pod(SYSTEM_NAMESPACE, partitioned).block_api_server()
-    write_dataplane(zone, partitioned, "after-partition")
-    zone.wait_until("the other pod is the leader", lambda: [name for name, _ in leaders(zone)] == [successor])
-    zone.kubectl("apply -f -", "---\n".join(APPLICATION).replace("first", "second"))
-    zone.wait_until(
-        "the proxies get a new backend pod from the new leader", lambda: http_get(gateway_address(zone)) == "second"
-    )
-    for name in ("before-partition", "after-partition"):
-        assert name in torii_in_pod(successor, "get", "dataplanes"), f"acknowledged write {name} was lost"
-    zone.wait_until("the old leader stops serving", lambda: is_unavailable(lambda: torii_in_pod(partitioned, "status")))
-    zone.node.pod(SYSTEM_NAMESPACE, partitioned).block_api_server(False)
-    zone.wait_until("the old leader is a standby", lambda: write_dataplane(zone, successor, "after-recovery") is None)
-    assert [name for name, _ in leaders(zone)] == [successor]
-    zone.kubectl("delete deployment demo-app -n kuma-demo")
+def assert_writes_survived(zone, pod, revoked_token):
+    assert "last-write" in shell(zone, pod, "torii get dataplanes")
+    with pytest.raises(ExecError, match="revoked"):
+        shell(zone, pod, f"umask 077 && echo {revoked_token} > /tmp/jo && torii get meshes --token-file /tmp/jo")
 
 
-def is_unavailable(command):
-    try:
-        return not command()
-    except ExecError:
-        return True
-
-
-def write_dataplane(zone, pod, name):
-    """Writes a Dataplane through the zone's REST API.
-
-    Returns the output if it warns that the write is not replicated yet, and `None` otherwise.
-    """
-    document = MANUAL_DATAPLANE % name
-    output = (
-        zone.node.pod(SYSTEM_NAMESPACE, pod)
-        .container("zone")
-        .exec(["sh", "-c", f"echo '{document}' | torii apply -f - 2>&1"])
-    )
-    return output if "not yet replicated to the global control plane" in output else None
+def shell(zone, pod, script):
+    return zone.node.pod(SYSTEM_NAMESPACE, pod).container("zone").exec(["sh", "-c", script])
 
 
 def assert_route_propagates(global_cluster, zone, path):

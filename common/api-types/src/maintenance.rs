@@ -6,6 +6,10 @@ use utoipa::ToSchema;
 
 use crate::tokens::TokenRecord;
 
+/// File in a zone's data directory that makes it refuse proxies. `torii-kube` creates it with a
+/// restored zone, and deletes it when that has the cluster's objects.
+pub const AWAITS_CLUSTER_FILE: &str = "awaits-cluster";
+
 /// Ids of the store's encryption keys. The first is the active key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StoreKeyList {

@@ -102,18 +102,17 @@ controlPlane:
     # Annotations for the API Service.
     annotations: {}
 
-  # Number of control plane pods. Must be 1 in `standalone` mode, and 1, 3 or 5 in `global` mode, where three nodes
-  # tolerate the loss of one. In `zone` mode, one pod is active and the others are standbys. Zone failover also works
-  # while the global control plane is unreachable.
+  # Number of control plane pods. Must be 1 in `standalone` mode, 1 or 3 in `zone` mode, and 1, 3 or 5 in `global` mode.
+  # Three nodes tolerate the loss of one.
   replicas: 1
-  # Allows reducing `controlPlane.replicas` in `global` mode. Set it to `true` only after removing the extra nodes with
-  # `torii global members remove`. Otherwise the cluster can lose quorum.
+  # Allows reducing `controlPlane.replicas`. Set it to `true` only after removing the extra nodes with `torii global
+  # members remove` or `torii zone members remove`. Otherwise the cluster can lose quorum.
   nodesRemoved: false
-  # Interval between the Raft heartbeats of the global control plane, for example `1s`. It must exceed the round-trip
-  # time between its pods. If empty, it is `500ms`. Used in `global` mode.
+  # Interval between the Raft heartbeats of the control plane, for example `1s`. It must exceed the round-trip time
+  # between its pods. If empty, it is `500ms`. Not used in `standalone` mode.
   heartbeatInterval: ""
-  # Time after which a global control plane leader without contact to a majority is replaced. It must be at least four
-  # heartbeat intervals. If empty, it is `2s`. Used in `global` mode.
+  # Time after which a leader without contact to a majority is replaced. It must be at least four heartbeat intervals.
+  # If empty, it is `2s`. Not used in `standalone` mode.
   electionTimeout: ""
   # Address that the control plane listens on. If empty, the chart uses `::` if the `kubernetes` Service has an IPv6
   # cluster IP and `0.0.0.0` otherwise. Set it for an IPv6 cluster when you render the chart without cluster access, for

@@ -4,7 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use http::Uri;
+use torii_api_types::status::ControlPlaneRole;
 
 use crate::cluster::WatchScope;
 use crate::proxy::ProxySettings;
@@ -52,31 +54,17 @@ pub(crate) struct KubeFlags {
     pub(crate) namespace: String,
     #[command(flatten)]
     pub(crate) watched: WatchFlags,
-    /// Service names of the global control plane nodes. Nodes that are not members yet or have lost
-    /// their data get a join token in the Secret torii-join-tokens
-    #[arg(
-        long,
-        env = "TORII_KUBE_GLOBAL_NODES",
-        value_name = "NAME",
-        value_delimiter = ','
-    )]
-    pub(crate) global_nodes: Vec<String>,
+    /// StatefulSet of the control plane. Its nodes get join tokens in the Secret torii-join-tokens, and
+    /// their state is saved in the Secrets torii-global and torii-zone
+    #[arg(long, env = "TORII_KUBE_STATEFUL_SET", value_name = "NAME")]
+    pub(crate) stateful_set: Option<String>,
     /// Unique name of this replica, used for leader election
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: Option<String>,
-    /// Report ready while this pod is a standby and the control plane runs in another pod (see
-    /// `torii-kube failover`)
-    #[arg(
-        long,
-        env = "TORII_KUBE_STANDBY",
-        value_name = "BOOL",
-        action = clap::ArgAction::Set,
-        num_args = 0..=1,
-        require_equals = true,
-        default_value_t = false,
-        default_missing_value = "true"
-    )]
-    pub(crate) standby: bool,
+    /// URL of the zone's /ready. Startup waits for it, so that a new zone first recovers its resources
+    /// from the global control plane
+    #[arg(long, env = "TORII_KUBE_ZONE_READY_URL", value_name = "URL")]
+    pub(crate) zone_ready_url: Option<Uri>,
 
     /// Listen address for /healthy, /ready and /metrics (plain HTTP, read-only)
     #[arg(long, env = "TORII_KUBE_DIAGNOSTICS_ADDRESS", value_name = "IP:PORT", default_value_t = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5690))]
@@ -123,7 +111,7 @@ pub(crate) struct KumaFlags {
     pub(crate) egress_token_secret: Option<String>,
 }
 
-/// The namespaces that both commands read.
+/// The namespaces that are read.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct WatchFlags {
     /// Namespaces whose objects are read, besides the control plane's, e.g. `shop,bank`. Secrets and
@@ -144,18 +132,15 @@ impl WatchFlags {
     }
 }
 
-/// Flags of `torii-kube failover`.
+/// Flags of `torii-kube prepare-node`.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct FailoverFlags {
+pub(crate) struct PrepareFlags {
     /// Name of this pod
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: String,
-    /// Name of the pod that becomes the leader if there has never been one
-    #[arg(long, env = "TORII_KUBE_INITIAL_LEADER", value_name = "NAME")]
-    pub(crate) initial_leader: String,
-    /// Value of the `app` label on the control plane pods
-    #[arg(long, env = "TORII_KUBE_APP", value_name = "NAME")]
-    pub(crate) app: String,
+    /// StatefulSet of the control plane
+    #[arg(long, env = "TORII_KUBE_STATEFUL_SET", value_name = "NAME")]
+    pub(crate) stateful_set: String,
     /// Namespace of the control plane pods
     #[arg(
         long,
@@ -164,21 +149,15 @@ pub(crate) struct FailoverFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
-    #[command(flatten)]
-    pub(crate) watched: WatchFlags,
-    /// Data directory of the control plane
-    #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
+    /// Type of the control plane
+    #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(["global", "zone"]).map(|role| {
+        if role == "zone" { ControlPlaneRole::Zone } else { ControlPlaneRole::Global }
+    }))]
+    pub(crate) role: ControlPlaneRole,
+    /// Data directory of the node
+    #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// URL of the leader's REST API, e.g. `https://torii-zone.torii-system:5692`. A standby
-    /// replicates the leader's state from it, so it can take over while the global control plane is
-    /// unreachable
-    #[arg(long, env = "TORII_KUBE_LEADER_ADDRESS", value_name = "URL")]
-    pub(crate) leader_address: Option<Uri>,
-    /// Listen address of the control plane's /healthy, /ready and /metrics. This command serves
-    /// them until the control plane starts
-    #[arg(long, value_name = "IP:PORT")]
-    pub(crate) diagnostics_address: SocketAddr,
-    /// Control plane command and its arguments, after `--`
-    #[arg(last = true, required = true, value_name = "COMMAND")]
-    pub(crate) command: Vec<String>,
+    /// Directory that gets the files `peer` and `token` if the node must join
+    #[arg(long, value_name = "DIR")]
+    pub(crate) join_dir: PathBuf,
 }

@@ -100,9 +100,11 @@ impl ControlPlaneClients {
             {
                 acked_digest = Some(digest);
             }
-            last_response = Instant::now();
+            if self.primary.client.has_quorum().await {
+                last_response = Instant::now();
+            }
         }
-        "the control plane is not responding"
+        "the control plane is not responding, or has no quorum"
     }
 }
 

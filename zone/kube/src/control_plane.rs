@@ -8,10 +8,8 @@ pub(crate) mod mirror;
 mod rollouts;
 mod trust_bundle;
 
-use std::net::IpAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde_json::Value;
 use torii_api_types::batch::AppliedBatch;
 use torii_api_types::members::{JoinTokenRequest, MemberInfo};
@@ -20,18 +18,19 @@ use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_api_types::watch::WatchEvent;
 use torii_auth::DataplaneRole;
 use torii_client::context::ControlPlaneTarget;
-use torii_client::{
-    ApplyOptions, ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient,
-};
+use torii_client::{ApplyOptions, ClientError, ConnectVia, ProblemDetails, RestClient};
 use torii_resource::edge::OnUnprotected;
+use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
-use torii_resource::{Descriptor, ResourceKey};
+use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use crate::cluster::{Leadership, NotLeader};
 
 pub(crate) use context::ConnectedControlPlane;
 pub(crate) use keys::{ProxyKey, ProxyKeys};
 pub(crate) use rollouts::Candidates;
+
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Error from a control plane request, worded for logs and conditions instead of the CLI.
 #[derive(Debug, thiserror::Error)]
@@ -77,10 +76,8 @@ impl ControlPlaneClient {
             .map_err(|error| error.summary())?
             // Kubernetes has stored the objects, so a refusal would reach nobody.
             .with_unprotected(OnUnprotected::Close)
-            // Controllers retry with their own backoff. Everything that they write also exists in
-            // Kubernetes and would be written again, so they need not wait for a standby.
-            .with_retry_timeout(Duration::ZERO)
-            .without_replica_wait();
+            // Controllers retry with their own backoff.
+            .with_retry_timeout(Duration::ZERO);
         let leadership = Leadership::permanent();
         Ok(Self { rest, leadership })
     }
@@ -101,24 +98,6 @@ impl ControlPlaneClient {
         // Boxed to keep the futures of all callers small.
         let write = self.leadership.fence(Box::pin(write));
         async move { Ok(write.await.map_err(stopped)??) }
-    }
-
-    /// Creates a client from a URL, a PEM CA certificate and an admin token.
-    ///
-    /// # Errors
-    /// Returns a message if the URL or the CA certificate is invalid.
-    pub(crate) fn from_url(url: &str, ca: &[u8], token: &str) -> Result<Self, String> {
-        let via = ConnectVia::Proxy(ProxyVariables::from_env());
-        Self::new(&target(url, ca, token)?, &via)
-    }
-
-    /// Creates a client that connects to a pod's IP and verifies the certificate against the host
-    /// in `url`.
-    ///
-    /// # Errors
-    /// Returns a message if the URL or the CA certificate is invalid.
-    pub(crate) fn for_pod(pod: IpAddr, url: &str, ca: &[u8], token: &str) -> Result<Self, String> {
-        Self::new(&target(url, ca, token)?, &ConnectVia::Ip(pod))
     }
 
     /// Atomically writes Kubernetes objects as resources.
@@ -189,18 +168,21 @@ impl ControlPlaneClient {
         Ok(self.rest.next_event(kinds, after, has_changes).await?)
     }
 
-    /// See [`RestClient::replicate_standby`].
-    pub(crate) async fn replicate_standby<F: Future<Output = Result<(), String>>>(
-        &self,
-        save: impl FnMut(Bytes) -> F,
-    ) -> Result<std::convert::Infallible, String> {
-        self.rest.replicate_standby(save).await
+    /// Returns whether the node can read the latest state, which needs a majority of the nodes.
+    pub(crate) async fn has_quorum(&self) -> bool {
+        let read = Box::pin(self.rest.get_with_etag(&Mesh::DESCRIPTOR, "", "default"));
+        match tokio::time::timeout(QUORUM_TIMEOUT, read).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(error)) => !ControlPlaneError(error).is_unavailable(),
+            Err(_) => false,
+        }
     }
 
-    /// Asks the control plane to exit because `successor` has taken over its zone. Returns its
-    /// final snapshot.
-    pub(crate) async fn step_down(&self, successor: &str) -> Result<Bytes, ControlPlaneError> {
-        Ok(self.rest.step_down(successor).await?)
+    /// Waits until the node [has a quorum](Self::has_quorum).
+    pub(crate) async fn wait_for_quorum(&self) {
+        while !self.has_quorum().await {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// Checks that the control plane responds. Returns the digest of its trust bundle, if any.
@@ -222,12 +204,12 @@ impl ControlPlaneClient {
             .await
     }
 
-    /// Lists the members of the global control plane.
+    /// Lists the members of the control plane.
     pub(crate) async fn members(&self) -> Result<Vec<MemberInfo>, ControlPlaneError> {
         Ok(self.rest.members().await?.members)
     }
 
-    /// Issues a join token for a new global node.
+    /// Issues a join token for a new node.
     pub(crate) async fn issue_join_token(
         &self,
         node: &str,
@@ -297,11 +279,6 @@ impl ControlPlaneClient {
         };
         self.fence(self.rest.issue_dataplane_token(&request)).await
     }
-}
-
-fn target(url: &str, ca: &[u8], token: &str) -> Result<ControlPlaneTarget, String> {
-    let target = ControlPlaneTarget::from_url(url, &String::from_utf8_lossy(ca), token);
-    target.map_err(|error| format!("invalid control plane settings: {error}"))
 }
 
 fn go_duration(duration: Duration) -> String {

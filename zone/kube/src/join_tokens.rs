@@ -1,4 +1,4 @@
-//! Issues join tokens for global control plane nodes that are not members yet or may have lost
+//! Issues join tokens for control plane nodes that are not members yet or may have lost
 //! their data. The tokens are stored in a Secret that the nodes' pods read.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::core::ObjectMeta;
 use kube::{Api, Client, ResourceExt as _};
 use tokio::time::Instant;
 use torii_api_types::members::MemberInfo;
+use torii_resource::Mode;
 use torii_runtime::clock;
 
 use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL};
@@ -20,36 +22,68 @@ const SECRET_NAME: &str = "torii-join-tokens";
 /// Annotation on the Secret with the expiry time of each node's unused join token.
 const EXPIRES_AT_ANNOTATION: &str = "torii.io/expires-at";
 const TOKEN_TTL: Duration = Duration::from_secs(24 * 3600);
-/// Intervals for polling the global cluster's members: while a node is missing, and otherwise.
+/// Intervals for polling the cluster's members: while a node is missing, and otherwise.
 const FAST_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(20);
-/// Member name of the first node, which bootstraps the cluster without a join token.
+/// Member name of the first global node, which bootstraps the cluster without a join token.
 const BOOTSTRAP_MEMBER: &str = "global-1";
 /// A node that is unreachable for this long may have lost its data. If it still has the data, it
 /// ignores the join token.
 const MEMBER_LOST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the member name of a pod's node.
-fn member_name(pod: &str) -> &str {
-    if pod.ends_with("-0") {
-        BOOTSTRAP_MEMBER
-    } else {
-        pod
+fn member_name<'a>(mode: &'a Mode, pod: &'a str) -> &'a str {
+    match mode {
+        _ if !pod.ends_with("-0") => pod,
+        Mode::Global => BOOTSTRAP_MEMBER,
+        Mode::Zone(zone) => zone,
     }
 }
 
-/// The expected nodes, and the time since which each unreachable member has been unreachable.
+/// Returns the names of the StatefulSet's pods, which are also those of their Services.
+pub(crate) async fn node_names(
+    client: &Client,
+    namespace: &str,
+    stateful_set: &str,
+) -> Result<Vec<String>, ApiError> {
+    let api = Api::<StatefulSet>::namespaced(client.clone(), namespace);
+    let scale = api.get_scale(stateful_set).await?;
+    let replicas = scale
+        .spec
+        .and_then(|spec| spec.replicas)
+        .unwrap_or_default();
+    Ok((0..replicas)
+        .map(|ordinal| format!("{stateful_set}-{ordinal}"))
+        .collect())
+}
+
+/// Returns a pod's join token, which is empty if it has none.
+pub(crate) async fn read(client: &Client, namespace: &str, pod: &str) -> Result<Vec<u8>, ApiError> {
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    let secret = secrets.get_opt(SECRET_NAME).await?;
+    Ok(secret
+        .and_then(|secret| secret.data?.remove(pod))
+        .unwrap_or_default()
+        .0)
+}
+
+/// Discards the tokens of a cluster that no longer exists.
+pub(crate) async fn clear(client: &Client, namespace: &str) -> Result<(), ApiError> {
+    write(client, namespace, BTreeMap::new(), "{}".to_owned()).await
+}
+
+/// The time since which each unreachable member has been unreachable.
 struct NodeTracker {
-    nodes: Vec<String>,
+    mode: Mode,
     unreachable_since: BTreeMap<String, Instant>,
     /// Members that were issued a token to rejoin. Any other member's token has been used.
     rejoining: BTreeSet<String>,
 }
 
 impl NodeTracker {
-    fn new(nodes: Vec<String>) -> Self {
+    fn new(mode: Mode) -> Self {
         Self {
-            nodes,
+            mode,
             unreachable_since: BTreeMap::new(),
             rejoining: BTreeSet::new(),
         }
@@ -63,13 +97,15 @@ impl NodeTracker {
             (member.name.clone(), since.copied().unwrap_or(now))
         });
         self.unreachable_since = unreachable.collect();
-        self.rejoining
-            .retain(|node| self.unreachable_since.contains_key(member_name(node)));
+        self.rejoining.retain(|node| {
+            self.unreachable_since
+                .contains_key(member_name(&self.mode, node))
+        });
     }
 
     /// Returns `true` if the node is a voter and has not been unreachable for too long.
     fn is_healthy(&self, node: &str, members: &[MemberInfo], now: Instant) -> bool {
-        let name = member_name(node);
+        let name = member_name(&self.mode, node);
         let is_voter = members
             .iter()
             .any(|member| member.voter && member.name == name);
@@ -83,21 +119,24 @@ pub(crate) async fn run(
     client: Client,
     control_plane: ControlPlaneClient,
     namespace: String,
-    nodes: Vec<String>,
+    stateful_set: String,
+    mode: Mode,
 ) {
-    if nodes.is_empty() {
-        return std::future::pending().await;
-    }
-    let mut tracker = NodeTracker::new(nodes);
+    let mut tracker = NodeTracker::new(mode);
     loop {
-        let interval = match reconcile(&client, &control_plane, &namespace, &mut tracker).await {
+        let interval = match reconcile(
+            &client,
+            &control_plane,
+            &namespace,
+            &stateful_set,
+            &mut tracker,
+        )
+        .await
+        {
             Ok(true) => SLOW_POLL_INTERVAL,
             Ok(false) => FAST_POLL_INTERVAL,
             Err(reason) => {
-                tracing::warn!(
-                    reason,
-                    "failed to issue join tokens for global nodes; retrying"
-                );
+                tracing::warn!(reason, "failed to issue join tokens; retrying");
                 FAST_POLL_INTERVAL
             }
         };
@@ -111,8 +150,15 @@ async fn reconcile(
     client: &Client,
     control_plane: &ControlPlaneClient,
     namespace: &str,
+    stateful_set: &str,
     tracker: &mut NodeTracker,
 ) -> Result<bool, String> {
+    let nodes = node_names(client, namespace, stateful_set)
+        .await
+        .map_err(|error| error.to_string())?;
+    if nodes.len() < 2 {
+        return Ok(true);
+    }
     let members = control_plane
         .members()
         .await
@@ -127,7 +173,7 @@ async fn reconcile(
     let mut expirations = token_expirations(&current);
     let mut data = current.data.unwrap_or_default();
     let is_member = |node: &str| {
-        let name = member_name(node);
+        let name = member_name(&tracker.mode, node);
         members
             .iter()
             .any(|member| member.voter && member.name == name)
@@ -136,13 +182,10 @@ async fn reconcile(
     let used: Vec<String> = expirations.keys().filter(is_used).cloned().collect();
     for node in &used {
         expirations.remove(node);
-        // Keep the key, so that the first pod can detect an existing cluster even after losing its
-        // data.
-        data.insert(node.clone(), ByteString::default());
+        data.remove(node);
     }
     let now = clock::now();
-    let node =
-        next_without_token(&tracker.nodes, is_healthy, is_member, &expirations, now).cloned();
+    let node = next_without_token(&nodes, is_healthy, is_member, &expirations, now).cloned();
     if let Some(node) = &node {
         let services = Api::<Service>::namespaced(client.clone(), namespace);
         let service = services.get_opt(node).await.map_err(to_message)?;
@@ -151,24 +194,37 @@ async fn reconcile(
         let address =
             address.ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
         let token = control_plane
-            .issue_join_token(member_name(node), address, TOKEN_TTL)
+            .issue_join_token(member_name(&tracker.mode, node), address, TOKEN_TTL)
             .await;
         let token = token.map_err(|error| error.to_string())?;
         data.insert(node.clone(), ByteString(token.into_bytes()));
         let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
         expirations.insert(node.clone(), expires_at);
-        tracing::info!(node, address, "issued join token for global node");
+        tracing::info!(node, address, "issued join token");
         if is_member(node) {
             tracker.rejoining.insert(node.clone());
         }
     }
     if node.is_none() && used.is_empty() {
         let is_reachable = |node: &String| {
-            is_member(node) && !tracker.unreachable_since.contains_key(member_name(node))
+            is_member(node)
+                && !tracker
+                    .unreachable_since
+                    .contains_key(member_name(&tracker.mode, node))
         };
-        return Ok(tracker.nodes.iter().all(is_reachable));
+        return Ok(nodes.iter().all(is_reachable));
     }
     let expirations = serde_json::to_string(&expirations).map_err(|error| error.to_string())?;
+    let written = write(client, namespace, data, expirations).await;
+    written.map(|()| false).map_err(|error| error.to_string())
+}
+
+async fn write(
+    client: &Client,
+    namespace: &str,
+    data: BTreeMap<String, ByteString>,
+    expirations: String,
+) -> Result<(), ApiError> {
     let secret = Secret {
         metadata: ObjectMeta {
             name: Some(SECRET_NAME.to_owned()),
@@ -180,8 +236,7 @@ async fn reconcile(
         data: Some(data),
         ..Secret::default()
     };
-    let written = cluster::apply(client, &secret).await;
-    written.map(|_| false).map_err(|error| error.to_string())
+    cluster::apply(client, &secret).await.map(drop)
 }
 
 /// Returns the next node that needs a join token and has no valid one.
@@ -283,7 +338,7 @@ mod tests {
             reachable,
             ..MemberInfo::default()
         };
-        let mut tracker = NodeTracker::new(Vec::new());
+        let mut tracker = NodeTracker::new(Mode::Global);
         let mut is_healthy = |voter, reachable, after| {
             let (members, now) = ([node(voter, reachable)], started + after);
             tracker.update(&members, now);

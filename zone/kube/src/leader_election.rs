@@ -2,7 +2,7 @@
 //! acquire the Lease.
 
 use std::convert::Infallible;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -18,7 +18,7 @@ const LEASE_DURATION_SECS: i32 = 15;
 /// Time without a successful renewal after which the holder stops its work.
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Interval for renewing and for polling the Lease.
-pub(crate) const RETRY_PERIOD: Duration = Duration::from_secs(4);
+const RETRY_PERIOD: Duration = Duration::from_secs(4);
 
 /// One replica's view of a Lease.
 #[derive(Clone, Debug)]
@@ -31,8 +31,6 @@ pub(crate) struct LeaderElector {
     /// Last observed spec and the local time at which it was first seen. Expiry does not rely on
     /// other replicas' clocks.
     observed: Option<(LeaseSpec, Instant)>,
-    /// Last renewal by another holder, by that holder's clock.
-    renewed_elsewhere: Option<SystemTime>,
     /// The `acquireTime` that this replica last wrote. It remains in the Lease after a release.
     last_acquire_time: Option<MicroTime>,
     /// The Lease as last written. A renewal skips the read, and fails with a conflict if another
@@ -105,7 +103,6 @@ impl LeaderElector {
             name,
             identity: identity.to_owned(),
             observed: None,
-            renewed_elsewhere: None,
             last_acquire_time: None,
             last_written: None,
             last_renewed_at: None,
@@ -177,22 +174,6 @@ impl LeaderElector {
         }
     }
 
-    /// Renews the Lease until another replica holds it. API server outages are tolerated, because
-    /// no replica can acquire the Lease during one.
-    pub(crate) async fn hold_until_lost(&mut self) {
-        loop {
-            self.hold().await;
-            loop {
-                match self.try_acquire_or_renew().await {
-                    Ok(true) => break,
-                    Ok(false) => return,
-                    Err(error) => tracing::debug!(%error, "failed to get Lease"),
-                }
-                tokio::time::sleep(RETRY_PERIOD).await;
-            }
-        }
-    }
-
     /// Polls the Lease to track how long it has been unchanged. Never returns.
     pub(crate) async fn watch(&mut self) -> Infallible {
         loop {
@@ -200,21 +181,6 @@ impl LeaderElector {
             let _ = self.observe().await;
             tokio::time::sleep(RETRY_PERIOD).await;
         }
-    }
-
-    /// Returns the last renewal by the current or previous holder, by that replica's clock. `None`
-    /// if it was this replica.
-    pub(crate) fn renewed_elsewhere(&self) -> Option<SystemTime> {
-        self.renewed_elsewhere
-    }
-
-    /// Returns the renewal time in `spec` unless this replica wrote it. A released Lease still
-    /// shows when its holder was last alive.
-    fn other_holder_renew_time(&self, spec: &LeaseSpec) -> Option<SystemTime> {
-        let is_holder = holder(spec) == self.identity
-            || (spec.acquire_time.is_some() && spec.acquire_time == self.last_acquire_time);
-        let renewed = spec.renew_time.as_ref()?;
-        (!is_holder).then(|| renewed.0.into())
     }
 
     /// Releases the Lease so that another replica can acquire it immediately.
@@ -244,7 +210,6 @@ impl LeaderElector {
             Some((observed, since)) if observed == spec => *since,
             _ => {
                 let since = Instant::now();
-                self.renewed_elsewhere = self.other_holder_renew_time(spec);
                 self.observed = Some((spec.clone(), since));
                 since
             }
@@ -253,7 +218,7 @@ impl LeaderElector {
     }
 
     /// Tries to acquire or renew the Lease. Returns `true` if this replica holds it.
-    pub(crate) async fn try_acquire_or_renew(&mut self) -> Result<bool, ApiError> {
+    async fn try_acquire_or_renew(&mut self) -> Result<bool, ApiError> {
         if let Some(lease) = self.last_written.take()
             && self.write(lease).await?
         {
@@ -308,22 +273,6 @@ mod tests {
 
     fn held_by(identity: &str) -> LeaseSpec {
         holder_spec(LeaseSpec::default(), identity, clock::now())
-    }
-
-    #[tokio::test]
-    async fn released_lease_reports_last_renewal_of_other_holder() {
-        let mut pod = elector(Router::new());
-        assert_eq!(pod.other_holder_renew_time(&held_by("a")), None);
-        let released = LeaseSpec {
-            holder_identity: Some(String::new()),
-            ..held_by("b")
-        };
-        let stored = serde_json::to_string(&released).unwrap();
-        let stored: LeaseSpec = serde_json::from_str(&stored).unwrap();
-        assert!(pod.other_holder_renew_time(&stored).is_some());
-        // A Lease that this replica released says nothing about other replicas.
-        pod.last_acquire_time = released.acquire_time;
-        assert_eq!(pod.other_holder_renew_time(&stored), None);
     }
 
     #[tokio::test]

@@ -26,6 +26,7 @@ use crate::gateway_instance::GatewaySettings;
 use crate::injection::InjectionSettings;
 use crate::leader_election::LeaderElector;
 use crate::permissions;
+use crate::recovery;
 use crate::resource_sync::ClusterOrigin;
 use crate::telemetry;
 use crate::webhook::{self, AdmissionValidator, ControlPlaneChecker, Injector};
@@ -132,36 +133,32 @@ impl Replica {
     /// Serves the webhooks, and runs the controllers while this replica holds the Lease. Reconnects
     /// whenever the connection to the control plane fails.
     async fn serve(self, mut elector: LeaderElector, blocker: Blocker) -> Infallible {
-        if self.flags.standby {
-            // A standby has no control plane yet, but it can only become a zone.
-            self.check_permissions(true);
-            blocker.clear();
-        }
         telemetry::set_leader(false);
         let origin = ClusterOrigin {
             namespace: self.flags.namespace.clone(),
             cluster: cluster_id(&self.client, &self.flags.namespace).await,
         };
-        let mut clients = self.connect(&mut elector).await;
-        if !self.flags.standby {
-            self.check_permissions(clients.zone().is_some());
+        if let Some(url) = &self.flags.zone_ready_url {
+            tokio::select! {
+                () = recovery::wait_until_ready(url) => {}
+                never = elector.watch() => match never {},
+            }
         }
+        let mut clients = self.connect(&mut elector).await;
+        self.check_permissions(clients.zone().is_some());
         let started = self.start_webhook(&clients, origin).await;
         loop {
             // Until the Lease has been read, it is unknown whether there are caches to wait for.
             let hold = ReadinessHold::new(&self.readiness, "leader election");
             blocker.clear();
+            let _token_exchange = self.start_token_exchange(&clients, &started);
             let reason = tokio::select! {
                 never = self.lead(&clients, &started, &mut elector, hold) => match never {},
                 reason = clients.wait_for_disconnect() => reason,
             };
             tracing::warn!("{reason}; releasing the Lease and reconnecting");
             telemetry::set_leader(false);
-            // A standby pod has no control plane but must stay ready. In the leader pod, the zone
-            // has its own readiness probe.
-            if !self.flags.standby {
-                blocker.block(reason);
-            }
+            blocker.block(reason);
             elector.release().await;
             clients = self.connect(&mut elector).await;
         }
@@ -288,7 +285,7 @@ fn gateway_settings(
 
 /// Returns the cluster ID, which is the UID of the control plane's namespace. Retries until it
 /// succeeds.
-pub(crate) async fn cluster_id(client: &Client, namespace: &str) -> String {
+async fn cluster_id(client: &Client, namespace: &str) -> String {
     let namespaces = Api::<Namespace>::all(client.clone());
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     loop {

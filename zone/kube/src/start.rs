@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
-use crate::config::{FailoverFlags, KubeFlags};
+use crate::config::{KubeFlags, PrepareFlags};
 use crate::run::RunError;
-use crate::{crds, failover, run};
+use crate::{crds, recovery, run};
 
 /// Kubernetes controllers and admission webhooks for the Torii control plane.
 #[derive(Debug, Parser)]
@@ -29,10 +29,11 @@ enum Command {
     ///
     /// Example: torii-kube run --control-plane-context ~/.local/share/torii/zone-east/context.yaml
     Run(Box<KubeFlags>),
-    /// Run a zone control plane in one of several pods, with active/standby failover
+    /// Wait until a control plane node without data can join the others. If no node has data, restore
+    /// the control plane from its Secret
     ///
-    /// Example: torii-kube failover --initial-leader torii-0 … -- torii zone run …
-    Failover(Box<FailoverFlags>),
+    /// Example: torii-kube prepare-node --role zone --stateful-set torii --data-dir /data --join-dir /tmp/join
+    PrepareNode(Box<PrepareFlags>),
 }
 
 /// Returns the definition of the command line, from which the CLI reference is generated.
@@ -47,7 +48,7 @@ pub fn main() -> ExitCode {
     match parsed.command {
         Command::Crds => print(&crds::to_yaml()),
         Command::Run(flags) => block_on(run::run(*flags)),
-        Command::Failover(flags) => block_on(failover::run_failover(*flags)),
+        Command::PrepareNode(flags) => block_on(recovery::prepare_node(*flags)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Turns the streams of proxies away while this node should not serve them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -8,11 +9,13 @@ use axum::extract::Request;
 use axum::middleware::{self, Next};
 use futures::StreamExt as _;
 use http_body_util::{BodyStream, StreamBody};
+use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
+use torii_api_types::maintenance::AWAITS_CLUSTER_FILE;
 use torii_runtime::Readiness;
 
 use super::kuma_import;
-use crate::kds_client::KdsClientStatus;
+use crate::kds_client::{KdsClient, KdsClientStatus};
 
 /// A node without a leader serves proxies for this many seconds, and then pauses.
 const SERVING_SECONDS: u64 = 20;
@@ -72,6 +75,38 @@ pub(super) fn refuse_until_ready(
                 "the zone has not yet synced from a global control plane"
             };
             tonic::Status::unavailable(reason).into_http::<Body>()
+        }
+    }))
+}
+
+/// Refuses the streams of proxies until a zone that `torii-kube` has restored has processed the
+/// cluster's objects. Without them, it would remove the proxies' routes.
+pub(super) fn refuse_until_restored(streams: Router, zone: &KdsClient) -> Router {
+    let marker = zone.config.data_dir.join(AWAITS_CLUSTER_FILE);
+    if !marker.exists() {
+        return streams;
+    }
+    let store = zone.store.clone();
+    let progress = zone.engine.progress();
+    let processed = Arc::new(OnceCell::<()>::new());
+    streams.layer(middleware::from_fn(move |request: Request, next: Next| {
+        let is_waiting = !processed.initialized() && marker.exists();
+        let revision = store.view().revision();
+        let mut progress = progress.clone();
+        let processed = Arc::clone(&processed);
+        async move {
+            if is_waiting {
+                let reason = "the zone is waiting for the objects of its Kubernetes cluster";
+                return tonic::Status::unavailable(reason).into_http::<Body>();
+            }
+            let catch_up = async move {
+                // Fails only while the zone stops.
+                let _ = progress
+                    .wait_for(|progress| progress.local_revision >= revision)
+                    .await;
+            };
+            processed.get_or_init(|| catch_up).await;
+            next.run(request).await
         }
     }))
 }

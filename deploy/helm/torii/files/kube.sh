@@ -22,7 +22,7 @@ address=https://${GLOBAL_HOST:-$POD_NAME}:5682
     echo "    ca: |"
     sed 's/^/      /' "$node_dir/ca.crt"
 } > "$context"
-# Only the node that bootstraps the cluster writes a context for the CLI, so write one for a node that has joined.
+# Only a node that creates a new cluster writes a context for the CLI, so write one for the others.
 cli_context=$HOME/.config/torii/context.yaml
 if [ ! -e "$cli_context" ]; then
     mkdir -p "${cli_context%/*}"

@@ -19,4 +19,4 @@ if [ -s "$token_file" ]; then
 else
     renew_token
 fi
-exec torii zone run --token-file "$token_file" "$@"
+exec sh /scripts/node.sh zone "$@" --token-file "$token_file"

@@ -99,6 +99,8 @@ readinessProbe:
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - name: POD_NAMESPACE
   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+- name: TORII_KUBE_STATEFUL_SET
+  value: {{ include "torii.controlPlaneName" . }}
 # Holds the data directories and the CLI contexts that `kubectl exec ... -- torii status` uses.
 - name: HOME
   value: /data
@@ -122,6 +124,22 @@ readinessProbe:
 - name: {{ $name }}
   value: {{ $value | quote }}
 {{- end }}
+{{- end }}
+
+{{/* Variables of a node that can have peers, in global and zone mode. */}}
+{{- define "torii.nodeEnv" -}}
+- { name: SAN, value: {{ include "torii.san" . | quote }} }
+- { name: LISTEN_ADDRESS, value: {{ include "torii.listenAddress" . | quote }} }
+{{- with .Values.controlPlane.heartbeatInterval }}
+- { name: TORII_{{ include "torii.mode" $ | upper }}_HEARTBEAT_INTERVAL, value: {{ quote . }} }
+{{- end }}
+{{- with .Values.controlPlane.electionTimeout }}
+- { name: TORII_{{ include "torii.mode" $ | upper }}_ELECTION_TIMEOUT, value: {{ quote . }} }
+{{- end }}
+{{- end }}
+
+{{- define "torii.webhookService" -}}
+{{ include "torii.controlPlaneName" . }}{{ if eq (include "torii.mode" .) "zone" }}-webhook{{ end }}
 {{- end }}
 
 {{/* Variables for single sign-on and the REST certificate. Takes GLOBAL or ZONE, the providers and the Secret's name. */}}

@@ -8,6 +8,9 @@
 {{- if and (eq $mode "global") (not (has $replicas (list 1 3 5))) }}
 {{- fail (printf "controlPlane.replicas is %d, but must be 1, 3 or 5 in global mode" $replicas) }}
 {{- end }}
+{{- if and (eq $mode "zone") (not (has $replicas (list 1 3))) }}
+{{- fail (printf "controlPlane.replicas is %d, but must be 1 or 3 in zone mode" $replicas) }}
+{{- end }}
 {{- if and .Values.controlPlane.vipCidr (eq $mode "global") }}
 {{- fail "controlPlane.vipCidr is not allowed in global mode, because the global control plane allocates VIPs for all zones. Set it on the release of each zone that needs its own CIDR" }}
 {{- end }}
@@ -15,8 +18,8 @@
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- if and (eq $mode "global") (lt $replicas (int .spec.replicas)) (not $controlPlane.nodesRemoved) }}
-{{- fail (printf "controlPlane.replicas: keeping only %d of %d nodes can lose quorum and block all writes. Remove the extra nodes first, starting with the highest ordinal (`torii global members remove %s-%d`), then set controlPlane.nodesRemoved=true" $replicas (int .spec.replicas) $name (sub (int .spec.replicas) 1)) }}
+{{- if and (lt $replicas (int .spec.replicas)) (not $controlPlane.nodesRemoved) }}
+{{- fail (printf "controlPlane.replicas: keeping only %d of %d nodes can lose quorum and block all writes. Remove the extra nodes first, starting with the highest ordinal (`torii %s members remove %s-%d`), then set controlPlane.nodesRemoved=true" $replicas (int .spec.replicas) $mode $name (sub (int .spec.replicas) 1)) }}
 {{- end }}
 {{- end }}
 {{- if eq $mode "zone" }}
@@ -35,6 +38,7 @@
 {{- end }}
 {{- $replacesKuma := include "torii.replacesKuma" . }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
+{{- $globalDir := "/data/.local/share/torii/global" }}
 {{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurityContext" . | indent 2) (include "torii.env" . | indent 2) }}
 apiVersion: v1
 kind: ConfigMap
@@ -47,19 +51,7 @@ data:
   oidc.yaml: |
     {{- dict "providers" . | toYaml | nindent 4 }}
 {{- end }}
-{{- if eq $mode "global" }}
-  global.sh: |
-    {{- .Files.Get "files/global.sh" | nindent 4 }}
-{{- else if eq $mode "standalone" }}
-  zone.sh: |
-    {{- .Files.Get "files/zone.sh" | nindent 4 }}
-{{- else }}
-  mode: {{ $mode }}
-{{- end }}
-{{- if ne $mode "zone" }}
-  kube.sh: |
-    {{- .Files.Get "files/kube.sh" | nindent 4 }}
-{{- end }}
+  {{- (.Files.Glob "files/*.sh").AsConfig | nindent 2 }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -72,7 +64,7 @@ metadata:
 spec:
   serviceName: {{ $name }}
   replicas: {{ $replicas }}
-  # Global nodes need each other to become ready. Rolling updates still replace one pod at a time.
+  # Nodes need each other to become ready. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "torii.selectorLabels" . | nindent 6 }}
@@ -83,7 +75,7 @@ spec:
         {{- include "torii.labels" . | nindent 8 }}
         kuma.io/sidecar-injection: disabled
       annotations:
-        torii.io/scripts: {{ print (.Files.Get "files/global.sh") (.Files.Get "files/kube.sh") (.Files.Get "files/zone.sh") | sha256sum | trunc 16 }}
+        torii.io/scripts: {{ (.Files.Glob "files/*.sh").AsConfig | sha256sum | trunc 16 }}
         {{- with $providers }}
         torii.io/oidc-providers: {{ toJson . | sha256sum | trunc 16 | quote }}
         {{- end }}
@@ -136,20 +128,9 @@ spec:
             - { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ $backup.interval | default "24h" | quote }} }
             - { name: TORII_GLOBAL_BACKUP_KEEP, value: {{ $backup.keep | default 7 | quote }} }
             {{- end }}
+            - { name: TORII_GLOBAL_RECOVERY_DIR, value: {{ $globalDir }}/recovery }
           {{- if eq $mode "global" }}
-            - name: SAN
-              value: {{ include "torii.san" . }}
-            - name: LISTEN_ADDRESS
-              value: {{ $listenAddress | quote }}
-            {{- with $controlPlane.heartbeatInterval }}
-            - name: TORII_GLOBAL_HEARTBEAT_INTERVAL
-              value: {{ . | quote }}
-            {{- end }}
-            {{- with $controlPlane.electionTimeout }}
-            - name: TORII_GLOBAL_ELECTION_TIMEOUT
-              value: {{ . | quote }}
-            {{- end }}
-          command: [sh, /scripts/global.sh, {{ $name }}-0]
+            {{- include "torii.nodeEnv" . | nindent 12 }}
           ports:
             - { name: api, containerPort: 5682 }
             - { name: kds, containerPort: 5685 }
@@ -161,12 +142,12 @@ spec:
               value: {{ $listenAddress | quote }}
             {{- end }}
           # Without controlPlane.apiService, the API listens on loopback only. Use `kubectl exec` or `kubectl port-forward`.
-          command: [torii, global, run, --diagnostics-address, {{ $listenAddress | quote }}]
           # The zone shares this pod's volume, so withholding private keys from it would protect nothing.
           args: [{{ printf "--trusted-zone=%v" $controlPlane.zone | quote }}]
           ports:
             - { name: diagnostics, containerPort: 5680 }
           {{- end }}
+          command: [sh, /scripts/node.sh, global, {{ $globalDir }}, --diagnostics-address, {{ $listenAddress | quote }}]
           {{- include "torii.probes" 5680 | nindent 10 }}
           resources: {{- toYaml $controlPlane.resources | nindent 12 }}
           volumeMounts:
@@ -179,37 +160,20 @@ spec:
             - { name: backups, mountPath: /backups }
             {{- end }}
             {{- end }}
-            {{- if eq $mode "global" }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
-            - { name: join-tokens, mountPath: /join-tokens, readOnly: true }
-            {{- end }}
       {{- end }}
       {{- if ne $mode "global" }}
         - name: zone
           {{- $container | nindent 10 }}
             - name: TORII_ZONE_NAME
               value: {{ $controlPlane.zone | quote }}
-            - name: TORII_ZONE_SAN
-              value: {{ include "torii.san" . }}
           {{- if eq $mode "zone" }}
             - name: TORII_ZONE_GLOBAL_ADDRESS
               value: {{ $controlPlane.kdsGlobalAddress }}
             {{- include "torii.apiEnv" (list "ZONE" $providers $apiCertificate) | nindent 12 }}
-          # Only the leader runs the zone control plane. The other pods are standbys.
-          command: [torii-kube, failover]
+            {{- include "torii.nodeEnv" . | nindent 12 }}
+          command: [sh, /scripts/node.sh, zone, {{ $dataDir }}]
           args:
-            - --initial-leader={{ $name }}-0
-            - --app={{ $name }}
-            {{- with .Values.watchNamespaces }}
-            - --watch-namespaces={{ join "," . }}
-            {{- end }}
-            - --data-dir={{ $dataDir }}
-            - --leader-address=https://{{ $name }}.{{ .Release.Namespace }}:5692
-            - "--diagnostics-address={{ $listenHost }}:5670"
-            - --
-            - torii
-            - zone
-            - run
             - --token-file=/var/run/secrets/torii.io/zone/token
             - --global-ca-file=/var/run/secrets/torii.io/global/ca.crt
             {{- with $controlPlane.tls.kdsZoneClient.san }}
@@ -221,10 +185,12 @@ spec:
             - --kuma-token-socket=/tmp/kuma-tokens.sock
             {{- end }}
           {{- else }}
-          command: [sh, /scripts/zone.sh]
+            - name: TORII_ZONE_SAN
+              value: {{ include "torii.san" . }}
+          command: [sh, /scripts/zone.sh, {{ $dataDir }}]
           args:
-          {{- end }}
             - "--address={{ $listenAddress }}"
+          {{- end }}
             - --api-port=5692
             - "--diagnostics-address={{ $listenAddress }}"
             - --diagnostics-port=5670
@@ -243,28 +209,19 @@ spec:
             - { name: kuma-tls, mountPath: /var/run/secrets/torii.io/kuma, readOnly: true }
             {{- end }}
             {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
-            {{- else }}
-            - { name: scripts, mountPath: /scripts, readOnly: true }
             {{- end }}
+            - { name: scripts, mountPath: /scripts, readOnly: true }
       {{- end }}
         - name: kube
           {{- $container | nindent 10 }}
           {{- if eq $mode "global" }}
           command: [sh, /scripts/kube.sh]
           args:
-            {{- if gt $replicas 1 }}
-            {{- $nodeNames := list }}
-            {{- range $node := until $replicas }}
-            {{- $nodeNames = append $nodeNames (printf "%s-%d" $name $node) }}
-            {{- end }}
-            - --global-nodes={{ join "," $nodeNames }}
-            {{- end }}
           {{- else }}
           {{- if eq $mode "zone" }}
           command: [torii-kube, run]
           args:
-            - --control-plane-context={{ $dataDir }}/lead.yaml
-            - --standby
+            - --control-plane-context={{ $dataDir }}/context.yaml
             {{- if $replacesKuma }}
             - --kuma-token-socket=/tmp/kuma-tokens.sock
             {{- range $kind := list "ingress" "egress" }}
@@ -280,6 +237,7 @@ spec:
           args:
             - --zone-context={{ $dataDir }}/context.yaml
           {{- end }}
+            - --zone-ready-url=http://127.0.0.1:5670/ready
             - --xds-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
             - --proxy-image={{ include "torii.dataPlaneImage" . }}
             - --proxy-image-pull-policy={{ include "torii.dataPlanePullPolicy" . }}
@@ -299,7 +257,7 @@ spec:
             {{- with .Values.watchNamespaces }}
             - --watch-namespaces={{ join "," . }}
             {{- end }}
-            - --webhook-service={{ $name }}
+            - --webhook-service={{ include "torii.webhookService" . }}
             - --webhook-configuration={{ $name }}-{{ .Release.Namespace }}
             - "--diagnostics-address={{ $listenHost }}:5690"
             - "--webhook-address={{ $listenHost }}:5443"
@@ -344,19 +302,13 @@ spec:
         - name: kuma-tls
           secret: { secretName: {{ $controlPlane.replaceKuma.tlsSecretName | default "kuma-tls-cert" | quote }} }
         {{- end }}
-        {{- if ne $mode "zone" }}
         - name: scripts
           configMap: { name: {{ $name }} }
-        {{- else }}
+        {{- if eq $mode "zone" }}
         - name: zone-token
           secret: { secretName: {{ $controlPlane.zoneToken.secretName }} }
         - name: global-ca
           secret: { secretName: {{ $controlPlane.tls.kdsZoneClient.secretName }} }
-        {{- end }}
-        {{- if eq $mode "global" }}
-        # `torii-kube` creates this Secret with join tokens for nodes that are not members yet.
-        - name: join-tokens
-          secret: { secretName: torii-join-tokens, optional: true }
         {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -13,7 +13,7 @@ spec:
   {{- toYaml $ownPods | nindent 2 }}
   policyTypes: [Ingress]
   ingress:
-    # Control plane pods reach each other on all ports, for Raft, joining and failover.
+    # Control plane pods reach each other on all ports, for Raft, joining and forwarding.
     - from: {{- list $ownPods | toYaml | nindent 8 }}
     - ports: [{ port: 5443 }]
       {{- with $policy.webhookClients }}

@@ -7,7 +7,7 @@
 {{- if ne (include "torii.mode" .) "global" }}
   - apiGroups: [""]
     resources: [pods]
-    # `patch` removes the scheduling gate of an injected pod, and labels the active control plane pod.
+    # `patch` removes the scheduling gate of an injected pod.
     verbs: [get, list, watch, patch]
   - apiGroups: [""]
     resources: [services]
@@ -124,12 +124,24 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
 rules:
-  # Mesh secrets and the webhook's CA are stored in this namespace.
+  # Mesh secrets, the webhook's CA and the control plane's state are stored in this namespace.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [""]
     resources: [services]
+    verbs: [get]
+  # A node with an empty volume says so in an annotation, and reads those of the others.
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames:
+      {{- range until (int .Values.controlPlane.replicas) }}
+      - {{ $name }}-{{ . }}
+      {{- end }}
+    verbs: [get, patch]
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [{{ $name }}]
     verbs: [get]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]

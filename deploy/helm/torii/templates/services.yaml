@@ -11,27 +11,37 @@ metadata:
 spec:
   selector:
     {{- include "torii.selectorLabels" . | nindent 4 }}
-    {{- if eq $mode "zone" }}
-    # `torii-kube failover` sets this label on the active pod.
-    torii.io/active: "yes"
-    {{- end }}
   {{- if ne $mode "global" }}
   # The pod is not ready while its `kube` or `global` container is not, but the zone container still serves xDS and
-  # proxies have no other control plane. In zone mode, the label above is set only when the zone is ready.
+  # proxies have no other control plane. They retry if they reach a node that is down.
   publishNotReadyAddresses: true
   {{- end }}
   ports:
+{{- if ne $mode "zone" }}
     - { name: webhook, port: 443, targetPort: 5443 }
+{{- end }}
 {{- if eq $mode "global" }}
     - { name: api, port: 5682 }
 {{- else }}
     - { name: proxies, port: 5678 }
 {{- end }}
 {{- if eq $mode "zone" }}
-    # Standby pods replicate the leader's state through this port.
     - { name: api, port: 5692 }
+---
+# The API server does not retry, so among several pods it must reach only the ready ones.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "torii.webhookService" . }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "torii.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "torii.selectorLabels" . | nindent 4 }}
+  publishNotReadyAddresses: {{ eq (int .Values.controlPlane.replicas) 1 }}
+  ports:
+    - { name: webhook, port: 443, targetPort: 5443 }
 {{- end }}
-{{- if eq $mode "global" }}
+{{- if ne $mode "standalone" }}
 {{- range $node := until (int .Values.controlPlane.replicas) }}
 ---
 # Gives the node a stable address, because the pod IP changes when the pod is recreated.
@@ -47,10 +57,18 @@ spec:
   # Nodes must reach each other before they can become ready.
   publishNotReadyAddresses: true
   ports:
+    {{- if eq $mode "global" }}
     - { name: api, port: 5682 }
     - { name: kds, port: 5685 }
     - { name: peers, port: 5686 }
+    {{- else }}
+    - { name: proxies, port: 5678 }
+    - { name: api, port: 5692 }
+    - { name: peers, port: 5696 }
+    {{- end }}
 {{- end }}
+{{- end }}
+{{- if eq $mode "global" }}
 {{- with .Values.controlPlane.globalZoneSyncService }}
 {{- if .enabled }}
 ---
@@ -95,9 +113,6 @@ spec:
   type: {{ .type | default "LoadBalancer" }}
   selector:
     {{- include "torii.selectorLabels" $ | nindent 4 }}
-    {{- if eq $mode "zone" }}
-    torii.io/active: "yes"
-    {{- end }}
   # A console session belongs to one pod.
   sessionAffinity: ClientIP
   {{- if ne (.type | default "") "ClusterIP" }}

@@ -1,7 +1,7 @@
 {{- $name := include "torii.controlPlaneName" . }}
 {{- $watched := include "torii.watchedNamespaces" . | fromJsonArray }}
 {{- $onlyWatched := empty $watched | ternary list (list (dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" $watched)) }}
-{{- $service := dict "name" $name "namespace" .Release.Namespace }}
+{{- $service := dict "name" (include "torii.webhookService" .) "namespace" .Release.Namespace }}
 # `torii-kube` sets the caBundle of both webhook configurations.
 #
 # While the validating webhook is unavailable, objects are admitted and validation errors appear in their status.

@@ -53,7 +53,7 @@ pub(crate) enum ConnectError {
 pub(crate) enum ClientPurpose {
     /// Retries requests that get 429, 503 or 504 with backoff, and honors `Retry-After`.
     Controllers,
-    /// Does not retry, because the deadlines of leader election and failover require that an outage
+    /// Does not retry, because the deadlines of leader election require that an outage
     /// is seen at once.
     LeaderElection,
 }

@@ -58,16 +58,6 @@ impl ApiError {
         causes.any(|cause| cause.reason == "NamespaceTerminating")
     }
 
-    /// Returns `true` if the API server is unreachable or returns 5xx, as it does when it cannot
-    /// reach etcd.
-    pub(crate) fn is_unavailable(&self) -> bool {
-        match &self.0 {
-            kube::Error::Api(status) => status.code >= 500,
-            kube::Error::HyperError(_) | kube::Error::Service(_) => true,
-            _ => false,
-        }
-    }
-
     /// Returns `true` if the error is caused by the request itself, so retrying cannot help.
     pub(crate) fn is_permanent(&self) -> bool {
         matches!(self.code(), Some(400 | 403 | 404 | 405 | 413 | 422))
@@ -109,20 +99,5 @@ impl From<watcher::Error> for ApiError {
             watcher::Error::WatchError(status) => kube::Error::Api(status),
             watcher::Error::NoResourceVersion => kube::Error::Service(error.into()),
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn server_errors_are_unavailable_and_client_errors_are_not() {
-        for (code, unavailable) in [(500, true), (503, true), (403, false), (409, false)] {
-            let status = Status::failure("no", "Reason").with_code(code);
-            let error = ApiError(kube::Error::Api(status.boxed()));
-            assert_eq!(error.is_unavailable(), unavailable);
-            assert_eq!(error.to_string(), "no");
-        }
     }
 }

@@ -15,7 +15,7 @@ use super::{ControlPlaneClient, ControlPlaneError, admin_socket};
 
 /// Lifetime of a reissued admin token: ten years, like the initial one.
 const ADMIN_TOKEN_TTL: &str = "87600h";
-/// File with a zone's admin token. The zone reads it on startup, and the standby pod gets a copy.
+/// File with a zone's admin token. The zone reads it on startup.
 const ADMIN_TOKEN_FILE: &str = "admin-token";
 
 /// A control plane that has responded to a request.
@@ -24,9 +24,11 @@ pub(crate) struct ConnectedControlPlane {
     pub(crate) client: ControlPlaneClient,
     /// PEM-encoded CA certificate of the control plane.
     pub(crate) ca: String,
-    /// Trust bundle file of the global node that `ca` was read from. The node updates it during CA
+    /// Trust bundle file of the node that `ca` was read from. The node updates it during CA
     /// rotation.
     pub(super) ca_file: Option<PathBuf>,
+    /// Directory of the context file.
+    pub(crate) data_dir: PathBuf,
     /// Status at the time of connecting.
     pub(crate) status: Status,
 }
@@ -66,6 +68,7 @@ impl ConnectedControlPlane {
             client,
             ca: target.ca,
             ca_file,
+            data_dir: file.with_file_name("."),
             status,
         })
     }
@@ -120,8 +123,8 @@ fn read_context(file: &Path) -> Result<ControlPlaneTarget, ContextError> {
     ControlPlaneTarget::from_context(context, file.parent().unwrap_or_else(|| Path::new("")))
 }
 
-/// Returns the path and PEM contents of the trust bundle of the global node next to a context file.
-/// `None` if there is no node, as in a zone.
+/// Returns the path and PEM contents of the trust bundle of the node next to a context file.
+/// `None` if there is no node directory.
 pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
     let file = context.with_file_name("node").join(CA_CERTIFICATE);
     let pem = fs::read_to_string(&file).ok()?;

@@ -1,4 +1,4 @@
-//! Garbage-collects the proxy resources of pods that were deleted while the zone had no leader, so
+//! Garbage-collects the proxy resources of pods that were deleted while the zone had no data, so
 //! that no traffic is sent to them.
 
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub(crate) async fn delete_orphans(
         for key in find_orphans(kind, &resources, &pods, origin) {
             let deleted = zone.delete(kind, &key).await;
             deleted.map_err(|error| error.to_string())?;
-            tracing::info!(resource = %key, "deleted resource of a pod that was removed during failover");
+            tracing::info!(resource = %key, "deleted resource of a pod that was removed while the zone had no data");
         }
     }
     Ok(())

@@ -24,6 +24,7 @@ use crate::gateway_instance::{self, InstanceContext};
 use crate::global_gateways::{self, GatewayCopier};
 use crate::leader_election::{LeaderElector, Term};
 use crate::pods::{self, PodContext, PodOrigin, PodTokenExchange};
+use crate::recovery::{StateSecret, restore_cluster_objects};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 use crate::{ca_publisher, gateway_provisioner, ingress_address, join_tokens, telemetry, webhook};
 
@@ -41,6 +42,25 @@ impl Replica {
         elector: &mut LeaderElector,
         mut hold: ReadinessHold,
     ) -> Infallible {
+        hold.explain("the control plane node has no quorum");
+        clients.primary.client.wait_for_quorum().await;
+        if let Some(zone) = clients.zone() {
+            hold.explain("the restored zone is receiving the cluster's objects");
+            let context = GatewayApiContext {
+                client: self.client.clone(),
+                leadership: Leadership::permanent(),
+                scope: self.scope.clone(),
+                readiness: WatchReadiness::default(),
+                control_plane: zone.client.clone(),
+                origin: started.origin.clone(),
+                is_shared: clients.zone.is_some(),
+                provisioner: Some(ProvisionerLink::default()),
+                events: None,
+            };
+            let origin = pod_origin(&started.origin, zone);
+            Box::pin(restore_cluster_objects(&zone.data_dir, context, origin)).await;
+        }
+        hold.explain("the Lease has not been read");
         let (is_leader, leadership) = Leadership::new();
         let set_leader = |value| {
             is_leader.send_replace(value);
@@ -85,6 +105,31 @@ impl Replica {
         }
     }
 
+    /// Reviews the tokens of Kuma's proxies until the set is dropped. Every replica does, because the
+    /// zone's leader need not be in the pod that holds the Lease.
+    pub(super) fn start_token_exchange(
+        &self,
+        clients: &ControlPlaneClients,
+        started: &Started,
+    ) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
+        if let Some(socket) = self.flags.kuma.kuma_token_socket.clone()
+            && let Some(zone) = clients.zone()
+            && let Some(namespaces) = &started.namespaces
+        {
+            let exchange = PodTokenExchange {
+                client: self.client.clone(),
+                zone: zone.client.clone(),
+                namespaces: namespaces.clone(),
+                system_namespace: self.flags.namespace.clone(),
+                flags: self.flags.kuma.clone(),
+            };
+            let start = move || exchange.clone().serve(socket.clone());
+            tasks.spawn(supervise("token exchange", start));
+        }
+        tasks
+    }
+
     /// Starts the tasks that read only a few objects, and so end with the Lease. None returns.
     /// Dropping the set stops them.
     fn start_leader_tasks(
@@ -95,12 +140,24 @@ impl Replica {
     ) -> JoinSet<()> {
         let (flags, client) = (&self.flags, leadership.fence_client(&self.client));
         let mut tasks = JoinSet::new();
-        tasks.spawn(join_tokens::run(
-            client.clone(),
-            clients.primary.client.fenced_by(leadership),
-            flags.namespace.clone(),
-            flags.global_nodes.clone(),
-        ));
+        if let Some(stateful_set) = &flags.stateful_set {
+            tasks.spawn(join_tokens::run(
+                client.clone(),
+                clients.primary.client.fenced_by(leadership),
+                flags.namespace.clone(),
+                stateful_set.clone(),
+                clients.primary.mode(),
+            ));
+            for node in std::iter::once(&clients.primary).chain(&clients.zone) {
+                let secret = StateSecret::new(
+                    client.clone(),
+                    &flags.namespace,
+                    node.status.role,
+                    &node.data_dir,
+                );
+                tasks.spawn(secret.run(node.client.clone()));
+            }
+        }
         tasks.spawn(webhook::sync_ca_bundle(
             client.clone(),
             flags.webhook_configuration.clone(),
@@ -120,17 +177,6 @@ impl Replica {
         };
         let start = move || copier.clone().run();
         tasks.spawn(supervise(global_gateways::CONTROLLER, start));
-        if let Some(socket) = flags.kuma.kuma_token_socket.clone() {
-            let exchange = PodTokenExchange {
-                client: client.clone(),
-                zone: zone.client.fenced_by(leadership),
-                namespaces: namespaces.clone(),
-                system_namespace: flags.namespace.clone(),
-                flags: flags.kuma.clone(),
-            };
-            let start = move || exchange.clone().serve(socket.clone());
-            tasks.spawn(supervise("token exchange", start));
-        }
         if let Some(service) = flags.ingress_service.clone() {
             let origin = pod_origin(&started.origin, zone);
             let zone = zone.client.fenced_by(leadership);

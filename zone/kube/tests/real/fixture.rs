@@ -387,26 +387,6 @@ impl Fixture {
         );
     }
 
-    /// Starts `torii-kube failover` as `pod-{number}`, with that data directory and a zone on host
-    /// `3 + number`.
-    pub(crate) fn start_failover(&mut self, number: u8) {
-        // The supervisor probes the zone on 127.0.0.1, so the port has to be unique instead.
-        let (pod, port) = (
-            format!("pod-{number}"),
-            25_000 + 2 * u16::from(self.subnet) + u16::from(number),
-        );
-        let arguments = format!(
-            "failover --identity {pod} --initial-leader pod-0 --app torii --data-dir {pod}
-             --leader-address https://{}:5682 --diagnostics-address 127.0.0.1:{port}
-             -- {} {} --data-dir {pod} --diagnostics-address 127.0.0.1 --diagnostics-port {port}",
-            self.ip(3),
-            self.torii.display(),
-            self.zone_arguments(3 + number),
-        );
-        let command = self.command(Path::new(TORII_KUBE), &arguments);
-        self.spawn(&pod, command, Signal::TERM);
-    }
-
     /// Starts `torii-kube run` as `kube-{host}`, with only the permissions of its service account.
     pub(crate) fn start_torii_kube(&mut self, host: u8, flags: &str) {
         let contexts =

@@ -6,7 +6,6 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and their helpers")]
 
-mod failover;
 mod fixture;
 mod gateway_api;
 mod gateway_crds;

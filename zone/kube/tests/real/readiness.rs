@@ -58,9 +58,7 @@ fn failing_watch_is_reported_and_holds_back_readiness() {
     let mut fixture = Fixture::new(8);
     fixture.apply(&MANIFESTS.replace("[namespaces, pods]", "[namespaces]"));
     fixture.run("delete crd retries.kuma.io");
-    // A standby is ready without a control plane, or a rolling upgrade would never finish.
-    fixture.start_torii_kube(KUBE, "--standby");
-    fixture.wait_until_ready(KUBE);
+    fixture.start_torii_kube(KUBE, "");
     fixture.start_zone();
 
     // The missing CRD is reported too, but there are no objects to wait for.

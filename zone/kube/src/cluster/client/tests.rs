@@ -127,7 +127,7 @@ async fn dead_connection_fails_its_watches_and_is_replaced() {
     let watch = open(&client, "/idle").await.unwrap();
     proxy.set(ConnectionFault::Stall);
     let ended = tokio::time::timeout(REQUEST_TIMEOUT, watch.collect_bytes()).await;
-    assert!(ApiError::from(ended.unwrap().unwrap_err()).is_unavailable());
+    assert!(!ApiError::from(ended.unwrap().unwrap_err()).is_permanent());
     proxy.set(ConnectionFault::None);
     assert_eq!(version(&client).await, "HTTP/2.0");
     assert_eq!(proxy.accepted(), 2);
@@ -162,6 +162,6 @@ async fn first_error(purpose: ClientPurpose) -> ApiError {
 #[tokio::test]
 async fn client_without_retries_reports_an_outage_at_once() {
     let error = first_error(ClientPurpose::LeaderElection).await;
-    assert!(error.is_unavailable());
+    assert!(!error.is_permanent());
     assert!(first_error(ClientPurpose::Controllers).await.is_permanent());
 }

@@ -1,0 +1,37 @@
+//! Lets a control plane outlive its volumes (decision 019).
+//!
+//! `torii-kube run` copies the files that identify it to Secrets. `torii-kube prepare-node` makes a
+//! node with an empty volume join the others, or restores those files if no node has data.
+
+mod cluster_objects;
+mod dir_watch;
+mod prepare_node;
+mod state_secret;
+
+pub(crate) use cluster_objects::{restore_cluster_objects, wait_until_ready};
+pub(crate) use prepare_node::prepare_node;
+pub(crate) use state_secret::StateSecret;
+
+use crate::cluster::ApiError;
+
+/// A failure to save or restore a control plane's files.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StateError {
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    #[error(transparent)]
+    File(#[from] std::io::Error),
+    #[error(
+        "Secret {secret} lacks {missing}. Restore it, or delete the Secret to start with a new CA and new keys"
+    )]
+    Incomplete {
+        secret: &'static str,
+        missing: String,
+    },
+}
+
+impl From<kube::Error> for StateError {
+    fn from(error: kube::Error) -> Self {
+        Self::Api(error.into())
+    }
+}

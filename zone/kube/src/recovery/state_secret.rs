@@ -1,0 +1,322 @@
+//! The Secrets with a control plane's CA and backup.
+//!
+//! One Secret has each file under its name. A backup that does not fit continues in further Secrets,
+//! which the first one lists. They are written before it, under names that it does not list yet, so
+//! an interrupted save leaves the previous state intact.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::core::ObjectMeta;
+use kube::{Api, Client};
+use torii_api_types::maintenance::AWAITS_CLUSTER_FILE;
+use torii_api_types::status::ControlPlaneRole;
+use torii_auth::tls::write_private;
+use torii_runtime::Backoff;
+
+use super::StateError;
+use super::dir_watch::DirWatcher;
+use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL, watch_named};
+use crate::control_plane::ControlPlaneClient;
+
+const STATE_LABEL: &str = "torii.io/state";
+/// Key with the names of the further Secrets, one on each line.
+const PARTS_KEY: &str = "parts";
+/// A Secret holds 1 MiB.
+const PART_BYTES: usize = 768 << 10;
+/// Average rate of writes, because etcd keeps every version for minutes.
+const BYTES_PER_SECOND: usize = 100_000;
+
+/// Contents by file name.
+type Files = BTreeMap<String, ByteString>;
+
+struct Layout {
+    secret: &'static str,
+    backup: &'static str,
+    required: &'static [&'static str],
+    optional: &'static [&'static str],
+}
+
+const GLOBAL: Layout = Layout {
+    secret: "torii-global",
+    backup: "state.backup",
+    required: &["ca.crt", "state.backup"],
+    optional: &[],
+};
+const ZONE: Layout = Layout {
+    secret: "torii-zone",
+    backup: "own.backup",
+    required: &["ca.crt", "ca.key", "own.backup"],
+    optional: &["tunnel.pem", "admin-token"],
+};
+
+impl Layout {
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.required.iter().chain(self.optional).copied()
+    }
+
+    fn missing(&self, files: &Files) -> Option<&'static str> {
+        self.required
+            .iter()
+            .copied()
+            .find(|name| !files.contains_key(*name))
+    }
+
+    fn incomplete(&self, missing: &str) -> StateError {
+        StateError::Incomplete {
+            secret: self.secret,
+            missing: missing.to_owned(),
+        }
+    }
+}
+
+/// Copies one control plane's files to its Secrets and back.
+pub(crate) struct StateSecret {
+    client: Client,
+    namespace: String,
+    role: ControlPlaneRole,
+    layout: Layout,
+    dir: PathBuf,
+}
+
+impl StateSecret {
+    /// A global node must run with `--recovery-dir DATA_DIR/recovery`.
+    pub(crate) fn new(
+        client: Client,
+        namespace: &str,
+        role: ControlPlaneRole,
+        data_dir: &Path,
+    ) -> Self {
+        let (layout, dir) = match role {
+            ControlPlaneRole::Global => (GLOBAL, data_dir.join("recovery")),
+            ControlPlaneRole::Zone => (ZONE, data_dir.to_owned()),
+        };
+        Self {
+            client,
+            namespace: namespace.to_owned(),
+            role,
+            layout,
+            dir,
+        }
+    }
+
+    /// Saves the files whenever they or the first Secret change. Never returns.
+    pub(crate) async fn run(self, node: ControlPlaneClient) {
+        let secret = self.layout.secret;
+        let mut versions = watch_named(self.api(), secret);
+        // Without the directory, the watcher polls.
+        let _ = fs::create_dir_all(&self.dir);
+        let mut watcher = DirWatcher::new(&self.dir);
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+        loop {
+            // The files of a node that is cut off can be older than the Secret.
+            node.wait_for_quorum().await;
+            match Box::pin(self.save()).await {
+                Ok(bytes) => {
+                    backoff.reset();
+                    let seconds = 1 + (bytes / BYTES_PER_SECOND) as u64;
+                    tokio::time::sleep(Duration::from_secs(seconds)).await;
+                    tokio::select! {
+                        Some(_) = versions.next() => {}
+                        () = watcher.changed() => {}
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(secret, %error, "failed to save the control plane's state; newer changes are only on its volumes");
+                    backoff.wait().await;
+                }
+            }
+        }
+    }
+
+    /// Writes the saved files, if there are any, for a node without data.
+    pub(super) async fn restore(&self) -> Result<(), StateError> {
+        let Some(first) = self.get(self.layout.secret).await? else {
+            return Ok(());
+        };
+        let files = self.assemble(first).await?;
+        fs::create_dir_all(&self.dir)?;
+        if self.role == ControlPlaneRole::Zone {
+            write_private(&self.dir.join(AWAITS_CLUSTER_FILE), &[])?;
+        }
+        for name in self.layout.names() {
+            if let Some(content) = files.get(name) {
+                write_private(&self.dir.join(name), &content.0)?;
+            }
+        }
+        tracing::warn!(
+            secret = self.layout.secret,
+            "no node has data; continuing from the Secret"
+        );
+        Ok(())
+    }
+
+    /// Saves the files if they are complete and differ from the Secrets. Returns the bytes written.
+    async fn save(&self) -> Result<usize, StateError> {
+        let Layout { secret, backup, .. } = self.layout;
+        let mut files = self.read_files()?;
+        if self.layout.missing(&files).is_some() {
+            return Ok(0);
+        }
+        let first = self.get(secret).await?.unwrap_or_default();
+        let uses_a = part_names(&first).contains(&format!("{secret}-a0"));
+        let slot = if uses_a { 'b' } else { 'a' };
+        if self.assemble(first).await.is_ok_and(|saved| saved == files) {
+            return Ok(0);
+        }
+        let content = files.remove(backup).unwrap_or_default().0;
+        let (start, rest) = content.split_at(content.len().min(PART_BYTES));
+        let mut names = Vec::new();
+        for (index, part) in rest.chunks(PART_BYTES).enumerate() {
+            let name = format!("{secret}-{slot}{index}");
+            self.put(
+                &name,
+                [(backup.to_owned(), ByteString(part.to_vec()))].into(),
+            )
+            .await?;
+            names.push(name);
+        }
+        files.insert(backup.to_owned(), ByteString(start.to_vec()));
+        if !names.is_empty() {
+            files.insert(
+                PARTS_KEY.to_owned(),
+                ByteString(names.join("\n").into_bytes()),
+            );
+        }
+        self.put(secret, files).await?;
+        Ok(content.len())
+    }
+
+    /// Returns the whole files, given the data of the first Secret.
+    async fn assemble(&self, mut files: Files) -> Result<Files, StateError> {
+        if let Some(name) = self.layout.missing(&files) {
+            return Err(self.layout.incomplete(name));
+        }
+        let backup = self.layout.backup;
+        for name in part_names(&files) {
+            let mut data = self.get(&name).await?.unwrap_or_default();
+            let part = data.remove(backup).ok_or_else(|| {
+                self.layout
+                    .incomplete(&format!("its part, the Secret {name}"))
+            })?;
+            files.entry(backup.to_owned()).or_default().0.extend(part.0);
+        }
+        files.retain(|key, _| self.layout.names().any(|name| name == key.as_str()));
+        Ok(files)
+    }
+
+    fn read_files(&self) -> io::Result<Files> {
+        let mut files = Files::new();
+        for name in self.layout.names() {
+            match fs::read(self.dir.join(name)) {
+                Ok(content) => {
+                    files.insert(name.to_owned(), ByteString(content));
+                }
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(files)
+    }
+
+    fn api(&self) -> Api<Secret> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    async fn get(&self, name: &str) -> Result<Option<Files>, ApiError> {
+        let secret = self.api().get_opt(name).await?;
+        Ok(secret.map(|secret| secret.data.unwrap_or_default()))
+    }
+
+    async fn put(&self, name: &str, data: Files) -> Result<(), ApiError> {
+        let labels = [
+            (MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned()),
+            (STATE_LABEL.to_owned(), self.role.as_str().to_owned()),
+        ];
+        let secret = Secret {
+            metadata: ObjectMeta {
+                name: Some(name.to_owned()),
+                namespace: Some(self.namespace.clone()),
+                labels: Some(labels.into()),
+                ..ObjectMeta::default()
+            },
+            data: Some(data),
+            ..Secret::default()
+        };
+        cluster::apply(&self.client, &secret).await.map(drop)
+    }
+}
+
+fn part_names(first: &Files) -> Vec<String> {
+    let Some(names) = first.get(PARTS_KEY) else {
+        return Vec::new();
+    };
+    String::from_utf8_lossy(&names.0)
+        .lines()
+        .map(str::to_owned)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use axum::Router;
+    use http::{Method, StatusCode, Uri};
+
+    use super::*;
+    use crate::cluster::stub_client;
+
+    /// Returns a client whose API server stores objects, and fails after this many writes.
+    fn failing_after(writes: usize) -> Client {
+        let log = Arc::new(Mutex::new(Vec::<(String, String)>::new()));
+        let handler = move |method: Method, uri: Uri, body: String| {
+            let mut log = log.lock().unwrap();
+            if method == Method::PATCH {
+                if log.len() == writes {
+                    return std::future::ready((StatusCode::FORBIDDEN, String::new()));
+                }
+                log.push((uri.path().to_owned(), body));
+            }
+            let stored = log.iter().rfind(|(path, _)| path == uri.path());
+            let object = stored.map_or("{}", |(_, object)| object.as_str());
+            std::future::ready((StatusCode::OK, object.to_owned()))
+        };
+        stub_client(Router::new().fallback(handler))
+    }
+
+    #[tokio::test]
+    async fn large_backup_survives_interrupted_save() {
+        let client = failing_after(3);
+        let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let [lost, new] = dirs.each_ref().map(|dir| {
+            StateSecret::new(client.clone(), "system", ControlPlaneRole::Zone, dir.path())
+        });
+        assert!(matches!(
+            new.restore().await,
+            Err(StateError::Incomplete { .. })
+        ));
+        let write_backup =
+            |byte: u8| fs::write(lost.dir.join(ZONE.backup), vec![byte; PART_BYTES + 1]).unwrap();
+        write_backup(1);
+        assert_eq!(lost.save().await.unwrap(), 0, "saved without a CA");
+        for name in ["ca.crt", "ca.key"] {
+            fs::write(lost.dir.join(name), name).unwrap();
+        }
+        assert_eq!(lost.save().await.unwrap(), PART_BYTES + 1);
+        assert_eq!(lost.save().await.unwrap(), 0, "saved without a change");
+        let saved = lost.read_files().unwrap();
+
+        write_backup(2);
+        assert!(lost.save().await.is_err());
+        new.restore().await.unwrap();
+        assert!(new.read_files().unwrap() == saved);
+        assert!(new.dir.join(AWAITS_CLUSTER_FILE).exists());
+    }
+}
