@@ -101,14 +101,6 @@ P37:
     options: [separate-parts, short-lifetimes]
     steps: [shorten-token, partition west-zone reset, wait 40, recover]
 
-P38:
-  summary: A full disk in a zone keeps a restarted gateway closed.
-  symptoms:
-    - {checks: [gateway-closed], when: [fill-disk *]}
-  history:
-    options: [separate-parts]
-    steps: [stop west-gateway, fill-disk west-zone 20, wait 5, end oldest]
-
 P39:
   summary: A restore takes back signing keys and mesh CAs.
   symptoms:

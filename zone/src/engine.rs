@@ -11,6 +11,7 @@ mod handle;
 mod hostnames;
 pub(crate) mod last_known_good;
 pub(crate) mod membership;
+pub(crate) mod overlay;
 mod policy_effects;
 pub(crate) mod problems;
 mod publish;
@@ -47,6 +48,7 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::pki::certificates::ProxyCertificates;
+use crate::proxies::unready;
 use crate::storage::replica;
 use crate::traffic::TrafficHealth;
 
@@ -55,6 +57,7 @@ use containment::Containment;
 use containment::records::GatewayRecords;
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
+use overlay::StoreOverlay;
 use recent_subsets::RecentSubsets;
 use render::GroupRenderers;
 pub(crate) use rollouts::ServedRollout;
@@ -90,6 +93,7 @@ pub(crate) struct IdleCheckpoint {
 #[derive(Debug)]
 pub(crate) struct Engine {
     store: Store,
+    overlay: StoreOverlay,
     snapshots: SnapshotCache,
     index: Index,
     groups: GroupRenderers,
@@ -133,6 +137,7 @@ impl Engine {
         let (status, status_rx) = watch::channel(Arc::default());
         let (resolved_statuses, resolved_statuses_rx) = watch::channel(None);
         let engine = Self {
+            overlay: StoreOverlay::new(store.clone(), requests_tx.clone()),
             store,
             snapshots,
             index: Index::new(zone),
@@ -160,6 +165,7 @@ impl Engine {
         };
         let handle = EngineHandle {
             requests: requests_tx,
+            overlay: engine.overlay.clone(),
             progress: progress_rx,
             status: status_rx,
             resolved_statuses: resolved_statuses_rx,
@@ -235,16 +241,18 @@ impl Engine {
     }
 
     async fn apply_batch(&mut self, batch: &Batch) {
+        let batch = &*self.overlay.apply_to_batch(batch);
         for dataplane in batch
             .changes
             .iter()
             .filter_map(|change| change.after.as_ref())
         {
             self.reauthorize(dataplane);
+            self.disconnect_if_deregistered(dataplane);
         }
         let mut kinds = batch.changes.iter().map(|change| change.key.kind.as_str());
         if kinds.any(|kind| kind == MeshGateway::DESCRIPTOR.name) {
-            self.snapshots.reauthorize_untyped(&self.store.view());
+            self.snapshots.reauthorize_untyped(&self.overlay.view());
         }
         let removed = batch.changes.iter().filter(|change| change.after.is_none());
         for change in removed {
@@ -257,7 +265,7 @@ impl Engine {
         }
         let keys = batch.changes.iter().map(|change| &change.key);
         for key in keys.clone() {
-            self.excluded.update(key, &self.store.view());
+            self.excluded.update(key, &self.overlay.view());
         }
         self.traffic_health.record_changes(&batch.changes);
         self.endpoint_health.record_changes(keys, clock::now());
@@ -290,12 +298,24 @@ impl Engine {
     /// reconnects.
     fn disconnect_if_deleted(&self, id: &ProxyId) {
         // The Dataplane may have been recreated already.
-        if self.store.view().get(&id.key()).is_none() {
+        if self.overlay.view().get(&id.key()).is_none() {
             self.snapshots.evict(id);
         }
     }
 
-    async fn rebuild(&mut self, view: &View) {
+    /// Closes the streams of a proxy that a delayed write has marked as disconnected. Reconnecting
+    /// reverts that.
+    fn disconnect_if_deregistered(&self, resource: &Resource) {
+        if let Some(id) = ProxyId::from_key(&resource.key)
+            && self.snapshots.is_connected(&id)
+            && unready::mark_ready(&self.overlay.view(), &id).is_some()
+        {
+            self.snapshots.evict(&id);
+        }
+    }
+
+    async fn rebuild(&mut self, stored: &View) {
+        let view = &self.overlay.apply_to(stored);
         for dataplane in view.list(Dataplane::DESCRIPTOR.name) {
             self.reauthorize(dataplane);
         }
@@ -360,6 +380,7 @@ impl Engine {
             EngineRequest::SyncDisconnected(id) => {
                 self.sync_disconnected(std::iter::once(id)).await
             }
+            EngineRequest::SyncOverlay => self.sync_overlay().await,
             EngineRequest::SyncLastKnownGood(keys) => {
                 let view = self.store.view();
                 let versions = keys

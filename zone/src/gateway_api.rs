@@ -128,7 +128,7 @@ impl GatewayApiStatus {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         // Read these first, so that the snapshots and problems read later are no older.
         let resolved = self.engine.resolved_statuses().borrow().clone()?;
-        let view = self.store.view();
+        let view = self.engine.overlay.view();
         let proxies = if resolved.statuses.is_empty() {
             BTreeMap::new()
         } else {

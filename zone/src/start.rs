@@ -294,7 +294,7 @@ impl Components {
         let services = run_reconciler(store.clone(), services, reconcile_status.clone());
         tasks.spawn_loop("reconciler mesh-services", services);
         let inventory = ProxyInventory::new(
-            store.clone(),
+            handle.overlay.clone(),
             handle.status(),
             snapshots.clone(),
             status_table.clone(),

@@ -22,7 +22,8 @@ use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::meta::label;
 use torii_resource::{Kind, Resource, Stamp};
 use torii_runtime::{Shutdown, clock};
-use torii_store::{Change, Proposal, Store, StoreConfig};
+use torii_store::sim::simulated::SimHost;
+use torii_store::{Change, PeerTransport, Proposal, Store, StoreConfig};
 use torii_testing::eventually;
 
 use crate::cross_zone::ingress::AdvertisedServices;
@@ -63,6 +64,22 @@ impl TestZone {
         let store = Store::open(StoreConfig::single("east", dir.path()), None)
             .await
             .unwrap();
+        Self::with_store(store, dir)
+    }
+
+    /// Creates a synced zone whose disk can fail.
+    pub(crate) async fn on_host(host: &SimHost) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let config = StoreConfig::single("east", dir.path());
+        let store = Store::open_simulated(config, PeerTransport::plaintext(), host)
+            .await
+            .unwrap();
+        let zone = Self::with_store(store, dir);
+        zone.sync().await;
+        zone
+    }
+
+    fn with_store(store: Store, dir: tempfile::TempDir) -> Self {
         let snapshots = SnapshotCache::default();
         let endpoint_health = EndpointHealthTracker::new(Duration::from_secs(10));
         let (engine, handle) = Engine::new(
@@ -139,6 +156,11 @@ impl TestZone {
     /// Creates a zone that has synced to `cluster/1/5` and has the mesh `default`.
     pub(crate) async fn synced() -> Self {
         let zone = Self::new().await;
+        zone.sync().await;
+        zone
+    }
+
+    async fn sync(&self) {
         let mut mesh = Resource::new::<Mesh>("", "default", &<Mesh as Kind>::Spec::default());
         mesh.labels.insert(label::ORIGIN, "global");
         let family = TokenFamily::Dataplane {
@@ -147,8 +169,7 @@ impl TestZone {
         let keys = [family, TokenFamily::Zone]
             .map(|family| create_secret(family.signing_key(1), &KEY.to_pem().unwrap()));
         let changes = [create(mesh)].into_iter().chain(keys).collect();
-        zone.commit(changes, Some("cluster/1/5")).await;
-        zone
+        self.commit(changes, Some("cluster/1/5")).await;
     }
 
     /// Sets `constraints.dataplaneProxy` of the mesh `default` to these YAML fields.

@@ -10,7 +10,7 @@ pub(crate) mod digest;
 pub(crate) mod idempotency;
 pub(crate) mod resources;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -127,6 +127,15 @@ impl View {
     /// [digest](Self::digest), this also covers the metadata.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Adds or replaces a resource and updates metadata in this view only. `None` deletes a key.
+    ///
+    /// The revision stays the same, so the result must not reach a cache that is keyed by revision.
+    pub fn overlay(&mut self, resource: Arc<Resource>, metadata: &BTreeMap<String, Option<Bytes>>) {
+        let state = Arc::make_mut(&mut self.0);
+        state.resources.put(resource);
+        apply::update_metadata(state, metadata);
     }
 
     /// Returns the audit log.

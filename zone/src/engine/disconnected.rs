@@ -15,7 +15,7 @@ impl Engine {
         ids: impl Iterator<Item = ProxyId>,
         affected: &mut AffectedProxies,
     ) {
-        let view = self.store.view();
+        let view = self.overlay.view();
         let states = Vec::from_iter(ids.map(|id| {
             let is_disconnected = replica::is_unready(&view, &id);
             (id, is_disconnected)

@@ -9,6 +9,7 @@ use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 use torii_resource::ResourceKey;
 
+use super::overlay::StoreOverlay;
 use super::{Candidate, Engine, EngineProgress, EngineStatus, IdleCheckpoint, ServedRollout};
 use crate::gateway_api::ResolvedStatuses;
 use crate::traffic::TrafficHealth;
@@ -20,6 +21,8 @@ pub(crate) struct EngineHandle {
     pub(super) progress: watch::Receiver<EngineProgress>,
     pub(super) status: watch::Receiver<Arc<EngineStatus>>,
     pub(super) resolved_statuses: watch::Receiver<Option<ResolvedStatuses>>,
+    /// The state from which the engine configures proxies.
+    pub(crate) overlay: StoreOverlay,
     /// Where the engine reads the problems that traffic reports show.
     pub(crate) traffic_health: TrafficHealth,
 }
@@ -31,6 +34,8 @@ pub(super) enum EngineRequest {
     Render(ProxyId),
     /// A proxy's disconnected state may have changed in the store metadata.
     SyncDisconnected(ProxyId),
+    /// Pending writes were added or removed.
+    SyncOverlay,
     /// The last known good versions of these resources changed without a batch.
     SyncLastKnownGood(Vec<ResourceKey>),
     /// A KDS checkpoint arrived without resource changes.

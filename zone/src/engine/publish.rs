@@ -65,7 +65,7 @@ impl Engine {
     /// because rendering without it would disable mTLS and traffic permissions.
     async fn render_connected(&mut self, mut connected: Vec<ProxyId>) -> Vec<RenderedProxy> {
         connected.retain(|id| self.index.has_mesh_of(id));
-        let store_view = self.store.view();
+        let store_view = self.overlay.view();
         let with_mtls = connected.iter().filter(|id| self.index.has_mtls(&id.mesh));
         let with_mtls: Vec<ProxyId> = with_mtls.cloned().collect();
         if with_mtls.len() > 1 {

@@ -14,8 +14,9 @@ use torii_proto::envoy::service::health::v3::{
     EndpointHealthResponse, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
 };
 use torii_resource::kinds::Dataplane;
-use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, View};
+use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
+use crate::engine::overlay::ProxyWriteError;
 use crate::proxies::admission::{ProxyAdmission, verified_token};
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream, shutdown_status};
 
@@ -72,13 +73,13 @@ impl HdsService {
         let mut progress = self.admission.engine.progress();
         // Envoy runs no probes until it receives a specifier, so an empty one need not be sent.
         let mut last_sent = HealthCheckSpecifier::default();
-        let mut revision = None;
+        let mut modified = None;
         loop {
             // Re-authorize, because the Dataplane may have changed so that the token no longer
             // matches it.
             let stored = stream.current_dataplane()?;
-            if revision != Some(stored.modified.revision) {
-                revision = Some(stored.modified.revision);
+            if modified != Some(stored.modified) {
+                modified = Some(stored.modified);
                 let specifier = service_probes(
                     &stored.decode::<Dataplane>().unwrap_or_default(),
                     &stream.host_addresses,
@@ -111,15 +112,16 @@ impl HdsService {
         id: &ProxyId,
         results: &EndpointHealthResponse,
     ) -> Result<(), Status> {
-        let Some(proposal) = health_update(&self.admission.store.view(), id, results) else {
+        let view = self.admission.view();
+        let Some(proposal) = health_update(&view, id, results) else {
             return Ok(());
         };
-        match self.admission.store.propose(proposal).await {
-            Ok(_) => {
+        match self.admission.write(id, &view, proposal).await {
+            Ok(()) => {
                 tracing::info!(%id, "inbound readiness changed after service probe");
                 Ok(())
             }
-            Err(StoreError::Conflict { .. }) => Ok(()),
+            Err(ProxyWriteError::Conflict) => Ok(()),
             Err(error) => Err(Status::unavailable(error.to_string())),
         }
     }

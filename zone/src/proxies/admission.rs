@@ -3,18 +3,19 @@
 
 mod served_config;
 mod stream_authz;
+mod write;
 
 use std::time::Duration;
 
+use axum::http::Extensions;
 use axum::http::request::Parts;
-use axum::http::{Extensions, StatusCode};
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use torii_ads::{Admission, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
-use torii_api::resources::write::{WriteRequest, write};
+use torii_api::resources::write::{WriteRequest, plan_write};
 use torii_api::{Api, Precondition, Problem, ReauthError, TokenKeys};
 use torii_api_types::agent::ServedConfig;
 use torii_audit::{EventKind, note};
@@ -26,9 +27,10 @@ use torii_resource::format::universal;
 use torii_resource::meta::label;
 use torii_resource::{Mode, ParsedResource, Resource};
 use torii_runtime::{Shutdown, blocking_pool, clock, untrusted};
-use torii_store::{Error as StoreError, Store, View};
+use torii_store::{Store, View};
 
 use crate::cross_zone::ingress::{self, AdvertisedServices};
+use crate::engine::overlay::ProxyWriteError;
 use crate::engine::snapshot_cache::{SnapshotCache, SnapshotGuard, SnapshotWatch};
 use crate::proxies::attestation::{AttestationGuard, AttestationTokens};
 use crate::proxies::authn::{
@@ -168,7 +170,7 @@ impl Admission for ProxyAdmission {
     }
 
     fn version(&self) -> String {
-        served_config::version(&self.store.view())
+        served_config::version(&self.view())
     }
 }
 
@@ -202,7 +204,7 @@ impl ProxyAdmission {
         {
             let proxy = match &submitted {
                 Some(resource) => self.authorize_submitted(&token, &id, resource)?,
-                None => self.authorize_stored(&token, &id, &self.store.view())?,
+                None => self.authorize_stored(&token, &id, &self.view())?,
             };
             self.wait_for_name(&proxy, &instance).await?;
         }
@@ -214,19 +216,19 @@ impl ProxyAdmission {
                 self.register(&id, &token, &resource, submitted).await?
             }
             None => {
-                let view = self.store.view();
+                let view = self.view();
                 let proxy = self.authorize_stored(&token, &id, &view)?;
                 check_membership(&id, &view)?;
                 // The proxy may have self-registered and then been marked not ready when it
                 // disconnected.
                 if let Some(restore) = unready::mark_ready(&view, &id) {
-                    let result = self.store.propose(restore).await;
+                    let result = self.write(&id, &view, restore).await;
                     result.map_err(|error| Status::unavailable(error.to_string()))?;
                 }
                 proxy
             }
         };
-        self.wait_for_engine().await?;
+        self.wait_for_engine(&id).await?;
         let opened = self
             .snapshots
             .open(&proxy, first.dataplane_features(), &instance);
@@ -236,6 +238,13 @@ impl ProxyAdmission {
             guard: snapshot_guard,
         } = opened.map_err(|reason| self.reject_name_conflict(&id, &reason))?;
         let revoked = self.watch_authorization(&proxy, authorization)?;
+        // The engine closes only the streams that were open when it saw the deletion.
+        if self.view().get(&id.key()).is_none() {
+            return Err(Status::unavailable(format!(
+                "{} was deleted while its proxy connected",
+                id.key()
+            )));
+        }
         drop(connecting);
         if id.is_ingress() {
             self.advertised_services.trigger_reconcile();
@@ -311,7 +320,7 @@ impl ProxyAdmission {
     /// Records why a proxy was rejected, for status. Unknown proxies are not recorded, so clients
     /// cannot grow the table.
     pub(crate) fn record_rejection(&self, id: &ProxyId, reason: &str) {
-        if self.store.view().get(&id.key()).is_some() {
+        if self.view().get(&id.key()).is_some() {
             self.status_table.record_connection_rejected(id, reason);
         }
     }
@@ -366,7 +375,7 @@ impl ProxyAdmission {
             id,
             resource,
             &self.api.mode,
-            &self.store.view(),
+            &self.view(),
             self.allow_name_only_tokens,
         )
         .map_err(|reason| auth_error_status(id, &reason))
@@ -383,7 +392,7 @@ impl ProxyAdmission {
         let proxy = self.authorize_submitted(token, id, resource)?;
         let metadata_key = replica::registration_key(id);
         for _ in 0..MAX_REGISTRATION_ATTEMPTS {
-            let view = self.store.view();
+            let view = self.view();
             let existing = view.get(&resource.key);
             // To replace a stored Dataplane, the token must be valid for both the stored and the
             // submitted one.
@@ -398,12 +407,12 @@ impl ProxyAdmission {
                 match action {
                     RegistrationAction::Keep => match unready::mark_ready(&view, id) {
                         None => return Ok(stored_proxy),
-                        Some(restore) => match self.store.propose(restore).await {
-                            Ok(_) => {
+                        Some(restore) => match self.write(id, &view, restore).await {
+                            Ok(()) => {
                                 self.advertised_services.trigger_reconcile();
                                 return Ok(stored_proxy);
                             }
-                            Err(StoreError::Conflict { .. }) => continue,
+                            Err(ProxyWriteError::Conflict) => continue,
                             Err(error) => return Err(Status::unavailable(error.to_string())),
                         },
                     },
@@ -434,16 +443,17 @@ impl ProxyAdmission {
             }
             let request = WriteRequest {
                 resource,
-                precondition: existing.map_or(Precondition::Absent, |stored| {
-                    Precondition::Modified(stored.modified.revision)
-                }),
+                // `Self::write` checks that `existing` is still current.
+                precondition: Precondition::None,
                 idempotency_key: None,
                 metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             };
-            match write(&self.api, proxy.principal(), request).await {
-                Ok(_) => return Ok(proxy),
-                Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => {}
-                Err(problem) => return Err(registration_error_status(id, &problem)),
+            let proposal = plan_write(&self.api, proxy.principal(), request)
+                .map_err(|problem| registration_error_status(id, &problem))?;
+            match self.write(id, &view, proposal).await {
+                Ok(()) => return Ok(proxy),
+                Err(ProxyWriteError::Conflict) => {}
+                Err(error) => return Err(Status::unavailable(format!("{}: {error}", id.key()))),
             }
         }
         Err(Status::unavailable(format!(
@@ -483,7 +493,7 @@ impl ProxyAdmission {
     /// Starts a grace period for every self-registered proxy at startup, so that those that never
     /// reconnect are deregistered.
     pub(crate) fn start_grace_periods(&self) {
-        for id in replica::registered(&self.store.view()) {
+        for id in replica::registered(&self.view()) {
             self.disconnects
                 .begin(id, RECONNECT_WINDOW.max(self.grace_period));
         }
@@ -499,6 +509,7 @@ impl Drop for StreamGuard {
         }
         if !self.admission.snapshots.is_connected(&self.id) {
             self.admission.engine.refresh_problems();
+            self.admission.discard_write_if_gone(&self.id);
         }
         // A proxy that shut down gracefully will not reconnect, so stop routing to it immediately.
         let graceful = self.graceful_close.is_cancelled();

@@ -81,7 +81,7 @@ impl<T> AuxStream<T> {
     /// # Errors
     /// Fails if the Dataplane was deleted or no longer matches the token.
     pub(crate) fn current_dataplane(&self) -> Result<Arc<Resource>, Status> {
-        let view = self.admission.store.view();
+        let view = self.admission.view();
         self.admission
             .authorize_stored(&self.token, &self.id, &view)?;
         let stored = view.get(&self.id.key()).cloned();
@@ -176,7 +176,7 @@ impl ProxyAdmission {
         let mut progress = self.engine.progress();
         let authorized = async {
             loop {
-                match self.authorize_stored(token, &id, &self.store.view()) {
+                match self.authorize_stored(token, &id, &self.view()) {
                     Err(status) if status.code() == Code::NotFound => {}
                     result => return result,
                 }
@@ -211,7 +211,7 @@ impl ProxyAdmission {
         submitted: Option<&ParsedResource>,
     ) -> Option<(String, String)> {
         let submitted = submitted?;
-        let view = self.store.view();
+        let view = self.view();
         if SubmittedDataplane::new(submitted, 0).is_same_as(&replica::last_submitted(&view, id)) {
             return None;
         }

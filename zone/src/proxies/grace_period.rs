@@ -2,7 +2,7 @@
 //!
 //! A proxy can reconnect just as its Dataplane is about to be deregistered. The two are mutually
 //! exclusive per proxy: a reconnecting proxy waits for a deregistration in progress, and no
-//! deregistration starts while the proxy is reconnecting.
+//! deregistration starts while the proxy is reconnecting. The wait is limited, because a write can hang.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +15,9 @@ use torii_index::ProxyId;
 
 /// Maximum number of expired proxies per batch. A batch is deregistered in one revision.
 const MAX_BATCH_SIZE: usize = 256;
+/// How long a proxy waits for its deregistration. If that is committed later, the engine makes the
+/// proxy reconnect.
+const DEREGISTRATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time allowed for Envoys to reconnect after the zone was unreachable. Their reconnect backoff
 /// grows to half of this.
 pub(crate) const RECONNECT_WINDOW: Duration = Duration::from_secs(60);
@@ -97,6 +100,7 @@ impl DisconnectTracker {
 
     /// Marks a proxy as connecting, after waiting for any deregistration in progress.
     pub(crate) async fn begin_connect(&self, id: &ProxyId) -> ReconnectGuard {
+        let deadline = Instant::now() + DEREGISTRATION_TIMEOUT;
         loop {
             // Subscribe before checking the state, so that no notification is missed.
             let finished = self.0.finished.notified();
@@ -114,7 +118,11 @@ impl DisconnectTracker {
                     };
                 }
             }
-            finished.await;
+            if tokio::time::timeout_at(deadline, finished).await.is_err()
+                && let Some(entry) = self.lock().disconnected.get_mut(id)
+            {
+                entry.deregistering = false;
+            }
         }
     }
 
@@ -374,6 +382,18 @@ mod tests {
         tokio::time::advance(GRACE).await;
         let expired = tracker.take_expired(|_| false).proxies;
         assert!(expired.contains(&id("c")) && !tracker.extend_grace_period(&id("c"), 1, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn proxy_connects_while_its_deregistration_hangs() {
+        let tracker = DisconnectTracker::default();
+        tracker.begin(id("a"), Duration::ZERO);
+        assert_eq!(tracker.take_expired(|_| false).proxies, [id("a")]);
+        let proxy = id("a");
+        let connecting =
+            tokio::time::timeout(RECONNECT_WINDOW, tracker.begin_connect(&proxy)).await;
+        assert!(connecting.is_ok());
+        assert!(tracker.take_expired(|_| false).proxies.is_empty());
     }
 
     #[tokio::test(start_paused = true)]

@@ -15,9 +15,9 @@ use torii_resource::kinds::Dataplane;
 use torii_resource::meta::label;
 use torii_runtime::clock;
 use torii_status_proto::status::v1::ProxyReport;
-use torii_store::Store;
 
 use crate::engine::EngineStatus;
+use crate::engine::overlay::StoreOverlay;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
@@ -30,7 +30,7 @@ const MAX_TOMBSTONES: usize = 1_024;
 /// The proxy inventory. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyInventory {
-    store: Store,
+    overlay: StoreOverlay,
     engine_status: watch::Receiver<Arc<EngineStatus>>,
     snapshots: SnapshotCache,
     status_table: ProxyStatusTable,
@@ -76,14 +76,14 @@ struct InventoryEntry {
 impl ProxyInventory {
     /// Creates an empty inventory.
     pub(crate) fn new(
-        store: Store,
+        overlay: StoreOverlay,
         engine_status: watch::Receiver<Arc<EngineStatus>>,
         snapshots: SnapshotCache,
         status_table: ProxyStatusTable,
         certificates: ProxyCertificates,
     ) -> Self {
         Self {
-            store,
+            overlay,
             engine_status,
             snapshots,
             status_table,
@@ -156,7 +156,7 @@ impl ProxyInventory {
             }
             return None;
         }
-        let view = self.store.view();
+        let view = self.overlay.view();
         let dataplane = view.get(&id.key()).filter(|_| !id.is_zone_proxy());
         let expected = ExpectedProxy {
             networking: dataplane

@@ -93,6 +93,46 @@ pub async fn write(
     .await
 }
 
+/// Returns what [`write()`] would propose, without the idempotency key. It reads only this node's
+/// state, and so needs no quorum.
+///
+/// # Errors
+/// Returns a [`Problem`] if the write is rejected.
+pub fn plan_write(
+    api: &Api,
+    principal: &Principal,
+    request: WriteRequest,
+) -> Result<Proposal, Problem> {
+    let intent = WriteIntent {
+        op: WriteOp::Put(Box::new(request.resource)),
+        precondition: request.precondition,
+        created: None,
+    };
+    let mut proposal = plan_plain_write(api, principal, &api.store.view(), &[intent], None)
+        .map_err(first_problem)?;
+    proposal.metadata.extend(request.metadata);
+    Ok(proposal)
+}
+
+/// Authorizes, checks and plans a write that takes effect at once.
+fn plan_plain_write(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
+) -> Result<Proposal, BatchError> {
+    let mut draft = plan_authorized(api, principal, view, intents, owner)?;
+    check_plain_write(api, view, principal, &draft.changes[..intents.len()])?;
+    budget::enforce(api, principal, view, &draft.changes)?;
+    protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
+    let now = Timestamp::now();
+    draft
+        .changes
+        .extend(Admission { api, view, now }.superseded_by(principal, intents, owner));
+    Ok(draft)
+}
+
 /// Deletes a resource and its dependents.
 ///
 /// # Errors
@@ -214,15 +254,7 @@ pub(crate) async fn commit_all(
             let now = Timestamp::now();
             Admission { api, view, now }.superseded_by(principal, intents, owner)
         };
-        let planned =
-            plan_authorized(api, principal, &view, intents, owner).and_then(|mut draft| {
-                check_plain_write(api, &view, principal, &draft.changes[..intents.len()])?;
-                budget::enforce(api, principal, &view, &draft.changes)?;
-                protection::enforce(api, principal, &view, &mut draft, Delivery::AtOnce)?;
-                draft.changes.extend(superseded(&view));
-                Ok(draft)
-            });
-        let mut proposal = match planned {
+        let mut proposal = match plan_plain_write(api, principal, &view, intents, owner) {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.
             Err(_) if !use_latest => continue,

@@ -339,7 +339,7 @@ fn advance_stamp(stamp: Stamp, nanoseconds: i64) -> Stamp {
 }
 
 /// Applies metadata updates and returns those that changed a value.
-fn update_metadata(
+pub(super) fn update_metadata(
     state: &mut State,
     metadata: &BTreeMap<String, Option<Bytes>>,
 ) -> BTreeMap<String, Option<Bytes>> {

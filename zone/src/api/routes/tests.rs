@@ -58,7 +58,7 @@ impl Fixture {
             },
             store: zone.store.clone(),
             inventory: ProxyInventory::new(
-                zone.store.clone(),
+                admission.engine.overlay.clone(),
                 admission.engine.status(),
                 admission.snapshots.clone(),
                 admission.status_table.clone(),

@@ -130,7 +130,7 @@ impl ProxyAdmission {
             hours => format!("{} days", hours / 24),
         };
         let reason = format!("{reason}. Its configuration is from {current_at:.0}, {age} ago");
-        if self.store.view().get(&id.key()).is_some() {
+        if self.view().get(&id.key()).is_some() {
             self.record_rejection(id, &reason);
         } else {
             self.rejections.record(

@@ -38,7 +38,7 @@ impl ProxyAdmission {
     ) -> Result<Pin<Box<dyn Future<Output = Status> + Send>>, Status> {
         // The Dataplane may have changed between authentication and the creation of
         // `authorization`.
-        let view = self.store.view();
+        let view = self.view();
         if let Some(stored) = view.get(&proxy.id().key()) {
             let result = proxy.reauthorize(stored, &view);
             result.map_err(|reason| auth_error_status(proxy.id(), &reason))?;
@@ -69,8 +69,14 @@ impl ProxyAdmission {
 
     /// Waits until the engine has seen the state that a proxy was authorized against. Until then, it
     /// could send the proxy the keys of an earlier Dataplane with the same name.
-    pub(super) async fn wait_for_engine(&self) -> Result<(), Status> {
-        let revision = self.store.view().revision();
+    pub(super) async fn wait_for_engine(&self, id: &ProxyId) -> Result<(), Status> {
+        if self.engine.overlay.is_unindexed(id) {
+            self.engine
+                .query(|_| ())
+                .await
+                .ok_or_else(shutdown_status)?;
+        }
+        let revision = self.view().revision();
         let mut progress = self.engine.progress();
         let reached = progress.wait_for(|progress| progress.local_revision >= revision);
         reached.await.map(drop).map_err(|_| shutdown_status())

@@ -2,6 +2,7 @@
 
 mod deregistration;
 mod ingress;
+mod without_writes;
 
 use std::sync::Arc;
 use std::time::Duration;

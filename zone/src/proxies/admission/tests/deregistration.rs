@@ -62,7 +62,7 @@ async fn lost_proxy_is_reported_until_dataplane_is_deleted() {
     let zone = TestZone::synced().await;
     let inventory = || {
         ProxyInventory::new(
-            zone.store.clone(),
+            zone.admission.engine.overlay.clone(),
             zone.admission.engine.status(),
             zone.admission.snapshots.clone(),
             zone.admission.status_table.clone(),
@@ -108,7 +108,7 @@ async fn zone_is_idle_when_no_connected_proxy_has_pending_config() {
     let zone = TestZone::synced().await;
     let admission = &zone.admission;
     let inventory = ProxyInventory::new(
-        zone.store.clone(),
+        zone.admission.engine.overlay.clone(),
         admission.engine.status(),
         admission.snapshots.clone(),
         admission.status_table.clone(),
