@@ -53,11 +53,21 @@ impl Status {
         self
     }
 
-    /// Adds problems, and keeps the errors first.
+    /// Adds problems, and keeps the errors first. A store that cannot write comes before the errors that
+    /// it may have caused.
     pub fn add_problems(&mut self, problems: impl IntoIterator<Item = ReportedProblem>) {
         self.problems.extend(problems);
-        self.problems
-            .sort_by_key(|problem| Reverse(problem.severity));
+        self.problems.sort_by_key(|problem| {
+            let stops_writes = matches!(
+                problem.code,
+                ProblemCode::DiskFull
+                    | ProblemCode::DiskStalled
+                    | ProblemCode::NoLeader
+                    | ProblemCode::WritesUnavailable
+                    | ProblemCode::ReadsUnavailable
+            );
+            Reverse((problem.severity, stops_writes))
+        });
     }
 
     /// Removes the proxies and problems of other meshes. Those that belong to no mesh remain.

@@ -1,5 +1,6 @@
 use crate::status::{
-    ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, Severity, Status,
+    ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone,
+    Severity, Status,
 };
 
 fn sidecar(id: &str, state: ProxyState) -> ReportedProxy {
@@ -55,4 +56,14 @@ fn mesh_filter_keeps_problems_without_mesh() {
     assert_eq!(errors(&status), ["Dataplane other/web", "ZoneIngress in"]);
     status.retain_mesh("default");
     assert_eq!(errors(&status), ["ZoneIngress in"]);
+}
+
+#[test]
+fn store_that_cannot_write_is_first_error() {
+    for code in [ProblemCode::DiskFull, ProblemCode::NoLeader] {
+        let mut east = zone(vec![sidecar("default/web", ProxyState::Disconnected)]);
+        east.problems
+            .push(ReportedProblem::error(code.clone(), "cannot write"));
+        assert_eq!(evaluate(vec![east]).problems[0].code, code);
+    }
 }
