@@ -102,6 +102,7 @@ impl XdsCache {
 
     /// Records that Envoy has opened a stream.
     pub(crate) fn start_stream(&self, source: Source) {
+        self.record_disconnect();
         let mut accepted = self.lock();
         accepted.start_stream(source);
         if source == Source::Disk && !accepted.has_listeners_of_zone() {
@@ -109,25 +110,33 @@ impl XdsCache {
         }
     }
 
-    /// Records whether the zone serves Envoy's stream.
-    pub(crate) fn set_connected(&self, is_connected: bool) {
-        self.lock().set_connected(is_connected);
-        self.contact().is_connected = is_connected;
-        if is_connected {
-            self.serving_saved
-                .send_if_modified(|since| since.take().is_some());
-        }
+    /// Records that the zone does not serve Envoy's stream.
+    pub(crate) fn record_disconnect(&self) {
+        self.lock().set_connected(false);
+        self.contact().is_connected = false;
     }
 
-    /// Records a response to Envoy.
+    /// Returns whether the zone has sent listeners to this Envoy, on any stream.
+    pub(crate) fn has_listeners_of_zone(&self) -> bool {
+        self.lock().has_listeners_of_zone()
+    }
+
+    /// Records a response of the zone.
     pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
         self.observe(response);
         self.lock().record_response(response);
-        *self.contact() = LastContact {
-            version: response.system_version_info.clone(),
-            at: Some(Timestamp::now()),
-            is_connected: true,
-        };
+        self.contact()
+            .version
+            .clone_from(&response.system_version_info);
+        // Until then, Envoy may serve saved listeners and routes, which must keep their age.
+        if self.has_listeners_of_zone() {
+            self.lock().set_connected(true);
+            self.serving_saved
+                .send_if_modified(|since| since.take().is_some());
+            let mut contact = self.contact();
+            contact.at = Some(Timestamp::now());
+            contact.is_connected = true;
+        }
         self.changed.notify_one();
     }
 

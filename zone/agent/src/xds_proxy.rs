@@ -6,6 +6,7 @@
 //! of its own to the zone.
 
 mod admin_stream;
+mod attempt;
 mod body;
 mod channel;
 mod load_reports;
@@ -45,6 +46,7 @@ use torii_client::{ClientError, root_cause, tls_config};
 use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, XdsCache, ZoneAddresses, ZoneCredentials};
 use crate::xds_cache::Source;
 
+use attempt::AdsAttempt;
 use body::{RequestStream, ResponseStream};
 pub(crate) use channel::ZoneChannel;
 use load_reports::EnrichedLoadReports;
@@ -277,6 +279,7 @@ impl StreamForwarder {
             }
         }
         let observer = || is_cached.then(|| Observer::new(self));
+        let attempt = is_ads.then(|| AdsAttempt::start(self));
         let (response, is_accepted) = match self.send(request, observer()).await {
             Ok(response) => {
                 if response.headers().contains_key(REVOKED_HEADER) && current_token() == token {
@@ -288,7 +291,9 @@ impl StreamForwarder {
                     self.last_error().clear();
                     tracing::info!(address = %self.zone.current(), "connected to the zone");
                 }
-                let stream = |body| ResponseStream::new(body, self.last_error.clone(), observer());
+                let stream = |body| {
+                    ResponseStream::new(body, self.last_error.clone(), observer(), attempt.clone())
+                };
                 (response.map(stream).map(Either::Left), is_accepted)
             }
             Err(reason) => {
@@ -296,16 +301,11 @@ impl StreamForwarder {
                 (unavailable(&reason), false)
             }
         };
-        if is_ads {
-            self.cache.set_connected(is_accepted);
+        if let Some(attempt) = attempt {
             if is_accepted {
                 self.connected.cancel();
             } else {
-                // Envoy retries, and then reaches the zone's other control plane.
-                self.zone.advance();
-                if self.cache.can_serve() {
-                    self.use_saved.store(true, Ordering::Relaxed);
-                }
+                attempt.fail();
             }
         }
         response

@@ -29,7 +29,7 @@ pub(crate) struct SavedConfig {
     pub(crate) bootstrap: String,
     /// When the zone last confirmed it, in Unix seconds. 0 if the configuration was not read from a file.
     #[prost(int64, tag = "4")]
-    saved_at: i64,
+    pub(crate) saved_at: i64,
     #[prost(message, repeated, tag = "5")]
     resources: Vec<Resource>,
     /// Listeners that a stricter version has replaced, although Envoy rejected that version.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
+use super::attempt::AdsAttempt;
 use super::log_grpc_error;
 use super::saved_config::Observer;
 
@@ -66,11 +67,12 @@ impl Body for RequestStream {
 #[error("Envoy exited or is unresponsive")]
 pub(super) struct StreamAborted;
 
-/// Body of a stream to Envoy. Logs errors in the zone's trailers.
+/// Body of a stream to Envoy. Logs errors in the zone's trailers, and reports the end of an ADS stream.
 pub(super) struct ResponseStream {
     body: Incoming,
     last_error: Arc<Mutex<String>>,
     observer: Option<Observer>,
+    attempt: Option<Arc<AdsAttempt>>,
 }
 
 impl ResponseStream {
@@ -78,11 +80,19 @@ impl ResponseStream {
         body: Incoming,
         last_error: Arc<Mutex<String>>,
         observer: Option<Observer>,
+        attempt: Option<Arc<AdsAttempt>>,
     ) -> Self {
+        // hyper does not poll a body that has ended.
+        if let Some(attempt) = &attempt
+            && body.is_end_stream()
+        {
+            attempt.fail();
+        }
         Self {
             body,
             last_error,
             observer,
+            attempt,
         }
     }
 }
@@ -101,6 +111,17 @@ impl Body for ResponseStream {
                 log_grpc_error(&self.last_error, trailers);
             } else if let (Some(observer), Some(data)) = (&mut self.observer, frame.data_ref()) {
                 observer.read_responses(data);
+            }
+        }
+        if let Some(attempt) = &self.attempt
+            && let Poll::Ready(frame) = &polled
+        {
+            let is_data = matches!(frame, Some(Ok(frame)) if frame.is_data());
+            if is_data {
+                attempt.record_response();
+            }
+            if !is_data || self.body.is_end_stream() {
+                attempt.fail();
             }
         }
         polled
