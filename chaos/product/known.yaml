@@ -83,14 +83,6 @@ X27:
     options: [mesh]
     steps: [enable health, set-backend shop admin stock, apply, check, drain west]
 
-P35:
-  summary: A gateway that starts from disk serves an old configuration, and status does not list it.
-  symptoms:
-    - {checks: [outdated-but-green], when: [impaired own proxy, stop * | upgrade *]}
-  history:
-    api: MeshGatewayRoute
-    steps: [stop replica, partition replica reset, end oldest]
-
 P37:
   summary: A proxy whose token could not be renewed in time is locked out for good.
   symptoms:
