@@ -20,22 +20,31 @@ const ISOLATED: &str =
     "this global node reaches neither a leader nor a majority of the nodes; use another node";
 
 /// Blocks readiness and closes the streams of all zones while clients should use another node.
-/// Returns when the store stops.
+/// A node that cannot write is not ready even if its zones have no better one. Returns when the store stops.
 pub(crate) async fn redirect_zones(store: Store, registry: ZoneRegistry, readiness: Blocker) {
     let mut changes = store.members();
     loop {
         let members = changes.borrow_and_update().clone();
-        match reason_to_leave(&members, &store.disks()) {
-            Some(reason) => {
-                readiness.block(reason);
-                registry.close_streams(reason, |_, _| true);
-            }
+        let disks = store.disks();
+        if let Some(reason) = reason_to_leave(&members, &disks) {
+            registry.close_streams(reason, |_, _| true);
+        }
+        match reason_not_ready(&members, &disks) {
+            Some(reason) => readiness.block(&reason),
             None => readiness.clear(),
         }
         if let Ok(Err(_)) = timeout(CHECK_INTERVAL, changes.changed()).await {
             return;
         }
     }
+}
+
+fn reason_not_ready(members: &Membership, disks: &BTreeMap<u64, DiskState>) -> Option<String> {
+    if let Some(reason) = reason_to_leave(members, disks) {
+        return Some(reason.to_owned());
+    }
+    let disk = disks.get(&members.local_id)?;
+    (!disk.can_write()).then(|| format!("this global node {disk}"))
 }
 
 /// Returns why another node may serve changes that this one cannot. `disks` has the nodes that
@@ -84,8 +93,14 @@ mod tests {
                 leader,
                 ..Membership::default()
             };
+            let is_ready = expected.is_none() && disks[0] == good;
             let disks = (0..).zip(disks.iter().copied()).collect();
             assert_eq!(reason_to_leave(&members, &disks), expected, "{disks:?}");
+            assert_eq!(
+                reason_not_ready(&members, &disks).is_none(),
+                is_ready,
+                "{disks:?}"
+            );
         }
     }
 }
