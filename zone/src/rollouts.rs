@@ -274,7 +274,7 @@ impl RolloutRunner {
         }
         Some(Replica {
             has_counters,
-            is_pending: status.pending,
+            is_pending: status.pending || status.slow_dns_cluster.is_some(),
             rejections,
         })
     }

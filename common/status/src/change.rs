@@ -513,6 +513,11 @@ impl Change {
                 verdict.is_waiting = true;
                 verdict.add(problem.clone());
             }
+            for problem in evidence.of_proxy(zone, proxy) {
+                if is_selected && problem.code == ProblemCode::SlowDnsLookup {
+                    verdict.warn(problem.clone());
+                }
+            }
             return;
         }
         // A change can reach other meshes through cross-mesh gateways.

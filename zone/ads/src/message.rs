@@ -231,6 +231,9 @@ pub struct ProxyProgress {
     pub unresponsive: bool,
     /// What Envoy waits for, if it has been pending for too long without progress.
     pub stall_reason: Option<String>,
+    /// A cluster whose DNS lookup seems to hold back Envoy's answers for all clusters. The other fields
+    /// do not wait for those answers.
+    pub slow_dns_cluster: Option<String>,
     /// `None` without an [`Examination`].
     pub feedback: Option<Box<Feedback>>,
 }

@@ -42,6 +42,9 @@ pub struct ProxyStatus {
     pub unresponsive: bool,
     /// What Envoy waits for, if it has been pending for too long without progress.
     pub stall_reason: Option<String>,
+    /// A cluster whose DNS lookup seems to hold back Envoy's answers for all clusters. The other fields
+    /// do not wait for those answers.
+    pub slow_dns_cluster: Option<String>,
     /// Envoy's answers for the search for the causes of NACKs.
     pub feedback: Option<Box<Feedback>>,
     /// Why the proxy has no stream. `None` while it is connected.
@@ -53,7 +56,7 @@ pub struct ProxyStatus {
 impl ProxyStatus {
     /// Returns whether Envoy has ACKed each resource. A proxy is not pending after a NACK either.
     pub fn has_accepted_all(&self) -> bool {
-        !self.pending && self.rejections.is_empty()
+        !self.pending && self.rejections.is_empty() && self.slow_dns_cluster.is_none()
     }
 
     /// Returns whether `torii dp run` runs the proxy.
@@ -347,6 +350,7 @@ impl ProxyReporter {
             status.warming_cluster = progress.warming_cluster;
             status.unresponsive = progress.unresponsive;
             status.stall_reason = progress.stall_reason;
+            status.slow_dns_cluster = progress.slow_dns_cluster;
             status.feedback = progress.feedback;
         });
     }

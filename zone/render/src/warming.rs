@@ -11,14 +11,22 @@ const DNS_CLUSTER_TYPE: &str = "envoy.cluster.dns";
 /// Describes what an encoded cluster needs from outside the proxy before it is warm, if anything.
 pub fn backend_wait(cluster: &[u8]) -> Option<&'static str> {
     let cluster = Cluster::decode(cluster).ok()?;
-    let uses_dns = match &cluster.cluster_discovery_type {
+    let health_check = (!cluster.health_checks.is_empty()).then_some("first health check");
+    uses_dns(&cluster).then_some("DNS lookup").or(health_check)
+}
+
+/// Returns whether an encoded cluster is warm only after a DNS lookup.
+pub fn waits_for_dns(cluster: &[u8]) -> bool {
+    Cluster::decode(cluster).is_ok_and(|cluster| uses_dns(&cluster))
+}
+
+fn uses_dns(cluster: &Cluster) -> bool {
+    match &cluster.cluster_discovery_type {
         Some(ClusterDiscoveryType::Type(kind)) => matches!(
             DiscoveryType::try_from(*kind),
             Ok(DiscoveryType::StrictDns | DiscoveryType::LogicalDns)
         ),
         Some(ClusterDiscoveryType::ClusterType(custom)) => custom.name == DNS_CLUSTER_TYPE,
         None => false,
-    };
-    let health_check = (!cluster.health_checks.is_empty()).then_some("first health check");
-    uses_dns.then_some("DNS lookup").or(health_check)
+    }
 }

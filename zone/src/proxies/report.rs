@@ -89,7 +89,10 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
                 revision: rejection.revision.0,
             })
             .collect(),
-        pending_reason: status.warming_cluster.unwrap_or_default(),
+        pending_reason: status
+            .slow_dns_cluster
+            .or(status.warming_cluster)
+            .unwrap_or_default(),
         envoy_version: status.envoy_version,
         agent_version: status.agent_version,
         reason,

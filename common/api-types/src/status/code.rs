@@ -134,6 +134,8 @@ problem_codes! {
         ProxyUnresponsive,
         /// A proxy has yet to acknowledge an update.
         ProxyPending,
+        /// A proxy has acknowledged all but its clusters, one of which waits for DNS.
+        SlowDnsLookup,
         /// A proxy is in sync, but serves nothing.
         ProxyIdle,
         /// The version of an agent is not supported with that of its zone.

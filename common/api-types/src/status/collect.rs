@@ -223,7 +223,14 @@ pub fn proxy_problems(
         );
         report(ProblemCode::RejectedByEnvoy, Severity::Error, reason);
     }
-    if !proxy.pending_reason.is_empty() {
+    // Any other wait keeps a proxy pending.
+    if !proxy.pending_reason.is_empty() && proxy.state == ProxyState::Acknowledged {
+        let reason = format!(
+            "has not confirmed its clusters, because it waits for the DNS lookup of a backend such as {}. Requests to that backend get 503 if the lookup fails: check the proxy's DNS server",
+            proxy.pending_reason
+        );
+        report(ProblemCode::SlowDnsLookup, Severity::Warning, reason);
+    } else if !proxy.pending_reason.is_empty() {
         report(
             ProblemCode::ProxyPending,
             Severity::Warning,

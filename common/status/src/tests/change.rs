@@ -411,3 +411,14 @@ fn difference_in_kuma_zone_fails_only_write_of_that_resource() {
         assert_eq!((status.done, status.settled), (done, true), "{status:?}");
     }
 }
+
+#[test]
+fn change_is_served_with_warning_while_proxy_waits_for_dns() {
+    for route in &routes() {
+        let mut proxy = gateway("edge", "b", Acknowledged);
+        proxy.pending_reason.push_str("partner");
+        let status = Reports::new([east_with_proxy(proxy)]).wait_for(route);
+        assert!(status.done, "{status:?}");
+        assert!(lines(&status).concat().contains("DNS lookup"), "{status:?}");
+    }
+}

@@ -2,6 +2,7 @@
 //!
 //! A revision is acknowledged once all of it was sent and Envoy has ACKed every response up to the
 //! last one for that revision. A revision that changes nothing is acknowledged immediately.
+//! The exception is the ACKs of clusters that a slow DNS lookup holds back, which would take a minute.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -87,8 +88,14 @@ impl Session {
             .filter_map(|state| state.in_flight.front())
             .map(|response| response.nonce)
             .min();
-        self.tracker.advance_acknowledged(oldest);
-        self.is_answered = complete && oldest.is_none();
+        let slow_dns_cluster = self.check_slow_dns();
+        let awaited = if slow_dns_cluster.is_some() {
+            self.oldest_unacked()
+        } else {
+            oldest
+        };
+        self.tracker.advance_acknowledged(awaited);
+        self.is_answered = complete && awaited.is_none();
         let pending = !self.is_answered || self.is_interim();
         let stall_reason = self.check_stall(pending, oldest, out);
         let progress = ProxyProgress {
@@ -99,6 +106,7 @@ impl Session {
             warming_cluster: self.warming.warming_cluster().map(|name| name.to_string()),
             unresponsive: self.timers.is_unresponsive(),
             stall_reason,
+            slow_dns_cluster,
             feedback: self.feedback(),
         };
         if progress != self.progress {

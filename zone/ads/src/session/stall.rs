@@ -14,6 +14,8 @@ use crate::message::{STALL_CHECK_INTERVAL, SessionAction, Timer};
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(8);
 /// The limit for an update, during which Envoy serves its previous configuration.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a DNS lookup may keep the rest of a revision from counting as acknowledged.
+const DNS_TIMEOUT: Duration = Duration::from_secs(6);
 /// Maximum number of clusters that a reason names.
 const MAX_NAMED_CLUSTERS: usize = 3;
 /// What clusters wait for if they need nothing from their backends.
@@ -27,6 +29,8 @@ pub(super) struct StallState {
     waited: Duration,
     is_timer_running: bool,
     has_synced: bool,
+    /// The nonce of the CDS response that has exceeded [`DNS_TIMEOUT`], and a cluster that uses DNS.
+    slow_dns: Option<(u64, String)>,
 }
 
 impl StallState {
@@ -38,6 +42,23 @@ impl StallState {
 }
 
 impl Session {
+    /// Returns a cluster that needs a DNS lookup, if Envoy is late with its answer for it. Envoy has
+    /// applied the other clusters, but answers no CDS response until the lookup ends.
+    pub(super) fn check_slow_dns(&mut self) -> Option<String> {
+        let in_flight = &self.types[TypeUrl::Cluster as usize].in_flight;
+        let oldest = in_flight.front().map(|response| response.nonce);
+        let stall = &mut self.stall;
+        stall.slow_dns.take_if(|(nonce, _)| Some(*nonce) != oldest);
+        if stall.slow_dns.is_none() && stall.position == oldest && stall.waited >= DNS_TIMEOUT {
+            let cluster = in_flight
+                .iter()
+                .flat_map(|response| &response.upserts)
+                .find(|cluster| torii_render::waits_for_dns(&cluster.body))?;
+            stall.slow_dns = Some((oldest?, cluster.name.as_str().to_owned()));
+        }
+        stall.slow_dns.as_ref().map(|(_, name)| name.clone())
+    }
+
     /// Returns what Envoy waits for, if it is late. `oldest` is the oldest nonce in flight.
     pub(super) fn check_stall(
         &mut self,

@@ -100,7 +100,7 @@ impl Session {
 
     /// Returns the nonce of the oldest response that Envoy should ACK promptly. Excludes CDS, whose
     /// ACKs wait for warming.
-    fn oldest_unacked(&self) -> Option<u64> {
+    pub(super) fn oldest_unacked(&self) -> Option<u64> {
         let prompt = TypeUrl::ALL
             .into_iter()
             .filter(|type_url| *type_url != TypeUrl::Cluster);

@@ -218,3 +218,26 @@ fn proxy_under_constant_changes_is_late_only_without_progress() {
     }
     assert!(stall_after(&mut envoy, 10).is_some());
 }
+
+#[test]
+fn only_slow_dns_lookup_stops_delaying_revision() {
+    for (added, uses_dns) in [(slow_cluster("new", ""), true), (cluster("new", ""), false)] {
+        let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+        envoy.desired(&config(1, &[]));
+        for type_url in [TypeUrl::Cluster, TypeUrl::Listener] {
+            envoy.subscribe(type_url, &[]);
+            for response in envoy.sent() {
+                envoy.ack(&response);
+            }
+        }
+        envoy.desired(&config(2, &[added]));
+        let clusters = envoy.expect_one("C+new");
+        stall_after(&mut envoy, 4);
+        assert!(envoy.progress().pending);
+        assert_eq!(stall_after(&mut envoy, 40).is_none(), uses_dns);
+        assert_eq!(envoy.progress().acknowledged == Revision(2), uses_dns);
+        assert_eq!(envoy.progress().slow_dns_cluster.is_some(), uses_dns);
+        envoy.ack(&clusters);
+        assert_eq!(envoy.progress().slow_dns_cluster, None);
+    }
+}

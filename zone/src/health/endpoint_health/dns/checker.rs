@@ -98,11 +98,12 @@ impl DnsChecker {
     async fn check(&self, id: &ProxyId, lookups: &[NamedLookup]) -> bool {
         // Read the status first, so that the page is at least as new.
         let status = self.status_table.get(id).unwrap_or_default();
-        let answered = status
-            .answered
-            .as_ref()
-            .filter(|_| status.connected)
-            .map(|config| config.local_revision);
+        let answered = match &status.answered {
+            Some(config) if status.connected && status.slow_dns_cluster.is_none() => {
+                Some(config.local_revision)
+            }
+            _ => None,
+        };
         let clusters = self.fetch(id, lookups).await;
         let mut state = self.tracker.lock();
         let Some(proxy) = state.proxies.get_mut(id) else {
