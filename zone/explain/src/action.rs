@@ -145,8 +145,10 @@ impl MatchedRoute<'_> {
         let problem = |failure| {
             let (status, reason, headers) = match failure {
                 // Envoy sends this response before it mutates the request.
-                BackendFailure::NoCluster(reason) if forward.grpc => (503, reason, &original),
-                BackendFailure::NoCluster(reason) => (500, reason, &original),
+                BackendFailure::NoCluster(reason) if forward.answers_500_without_cluster() => {
+                    (500, reason, &original)
+                }
+                BackendFailure::NoCluster(reason) => (503, reason, &original),
                 BackendFailure::NoEndpoints(reason) => (503, reason, &*headers),
             };
             BackendProblem {

@@ -9,7 +9,7 @@ use torii_resource::kinds::MeshGatewayRoute;
 /// Why a backend cannot serve traffic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BackendFailure {
-    /// Envoy has no such cluster, and responds with 500.
+    /// Envoy has no such cluster.
     NoCluster(&'static str),
     /// The cluster has no endpoints, and Envoy responds with 503.
     NoEndpoints(&'static str),

@@ -375,6 +375,18 @@ pub struct Forward {
     pub grpc: bool,
 }
 
+impl Forward {
+    /// Returns whether a request for a cluster that Envoy lacks gets 500 instead of 503. Envoy has one
+    /// status for the whole route, and also lacks a valid cluster until its first DNS lookup ends.
+    pub fn answers_500_without_cluster(&self) -> bool {
+        !self.grpc
+            && self
+                .backends
+                .iter()
+                .any(|backend| backend.target == Target::Invalid)
+    }
+}
+
 /// A destination and its share of the traffic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Backend {

@@ -26,6 +26,11 @@ pub(crate) fn to_kuma_form(route_config: &mut Value) {
             let is_external = take_tags_removal(route);
             if let Some(action) = route.get_mut("route") {
                 let action = action.as_object_mut().unwrap();
+                // Torii sets this only on a route that has an invalid backend (choices §1).
+                action.insert(
+                    "clusterNotFoundResponseCode".to_owned(),
+                    json!("INTERNAL_SERVER_ERROR"),
+                );
                 to_weighted_clusters(action, (!is_external).then_some(&tags));
                 match (action.get("retryPolicy"), &retry) {
                     (Some(policy), _) if *policy == json!({}) => drop(action.remove("retryPolicy")),

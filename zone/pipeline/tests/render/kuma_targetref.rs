@@ -36,6 +36,8 @@ const DELIBERATE: &[&str] = &[
     r#".requestHeadersTimeout is "10s", not "0.500s""#,
     r#".connectTimeout is "2s", not "5s""#,
     r#".commonHttpProtocolOptions.idleTimeout is "3600s", not "0s""#,
+    // A valid backend whose cluster is not warm yet gets 503.
+    r#".clusterNotFoundResponseCode is null, not "INTERNAL_SERVER_ERROR""#,
     // Envoy rejects a status that its API does not list.
     ".status.code is null, not 444",
 ];

@@ -27,11 +27,10 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
         decorrelate(&mut weights);
     }
     let mut action = for_any_proxy(forward, weights, context.retry);
-    action.set_cluster_not_found_response_code(if forward.grpc {
-        ClusterNotFoundResponseCode::ServiceUnavailable
-    } else {
-        ClusterNotFoundResponseCode::InternalServerError
-    });
+    if forward.answers_500_without_cluster() {
+        action
+            .set_cluster_not_found_response_code(ClusterNotFoundResponseCode::InternalServerError);
+    }
     for (policy, mirror) in action
         .request_mirror_policies
         .iter_mut()
