@@ -83,16 +83,6 @@ X27:
     options: [mesh]
     steps: [enable health, set-backend shop admin stock, apply, check, drain west]
 
-P37:
-  summary: A proxy whose token could not be renewed in time is locked out for good.
-  symptoms:
-    - {checks: [no-recovery, gateway-closed], when: ["*shorten-token", impaired global | impaired west-link], unless: [impaired west-gateway | impaired west-zone]}
-  consequences:
-    - {checks: [no-recovery, gateway-closed, request-failed, never-served, change-not-served, process-exited], when: ["*shorten-token", impaired *]}
-  history:
-    options: [separate-parts, short-lifetimes]
-    steps: [shorten-token, partition west-zone reset, wait 40, recover]
-
 P39:
   summary: A restore takes back signing keys and mesh CAs.
   symptoms:

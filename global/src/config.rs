@@ -149,6 +149,10 @@ pub struct GlobalFlags {
     /// Maximum age of past revisions, e.g. 720h [default: none]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_AGE", value_name = "DURATION")]
     pub history_age: Option<DurationArg>,
+    /// How long after its expiry the token of a zone or proxy can still be renewed, in all zones. The
+    /// cluster keeps the last value that was set. Use the same value on all nodes [default: 17520h]
+    #[arg(long, env = "TORII_GLOBAL_TOKEN_GRACE_PERIOD", value_name = "DURATION")]
+    pub token_grace_period: Option<DurationArg>,
     /// Interval between Raft heartbeats, which must exceed the round-trip time between nodes. Use
     /// the same value on all nodes [default: 500ms]
     #[arg(long, env = "TORII_GLOBAL_HEARTBEAT_INTERVAL", value_name = "DURATION")]
@@ -232,6 +236,8 @@ pub struct GlobalConfig {
     pub diagnostics_address: Option<IpAddr>,
     /// Retention limits for past revisions.
     pub history: HistoryLimits,
+    /// How long after its expiry a token can be renewed. `None` keeps the stored value.
+    pub token_grace_period: Option<Duration>,
     /// Raft heartbeat interval and election timeout.
     pub raft_timeouts: RaftTimeouts,
     /// Whether to serve plain HTTP on loopback.
@@ -322,6 +328,10 @@ impl GlobalFlags {
         Ok(GlobalConfig {
             backups,
             history,
+            token_grace_period: self
+                .token_grace_period
+                .or(file.token_grace_period)
+                .map(|period| period.0),
             raft_timeouts,
             dir,
             join: self.join.or(file.join),

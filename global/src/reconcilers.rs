@@ -6,4 +6,5 @@ pub(crate) mod drains;
 pub(crate) mod gc;
 pub(crate) mod hostname_generators;
 pub(crate) mod mesh_placement;
+pub(crate) mod token_grace_period;
 pub(crate) mod vips;

@@ -50,6 +50,7 @@ use crate::reconcilers::drains::DrainReconciler;
 use crate::reconcilers::gc::OrphanCollector;
 use crate::reconcilers::hostname_generators::HostnameGeneratorReconciler;
 use crate::reconcilers::mesh_placement::MeshPlacementReconciler;
+use crate::reconcilers::token_grace_period::TokenGracePeriodReconciler;
 use crate::reconcilers::vips::GlobalVipReconciler;
 use crate::routes::{self, GlobalRouteState};
 use crate::status::gossip::SharedStatus;
@@ -195,6 +196,13 @@ pub async fn run(
             reconcile_status.clone(),
         ),
     );
+    if let Some(period) = config.token_grace_period {
+        let reconciler = TokenGracePeriodReconciler(period);
+        tasks.spawn_loop(
+            "reconciler token-grace-period",
+            run_reconciler(store.clone(), reconciler, reconcile_status.clone()),
+        );
+    }
     tasks.spawn_loop(
         "reconciler vips",
         run_reconciler(

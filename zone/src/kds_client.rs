@@ -29,7 +29,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tonic::transport::Channel;
 
 use torii_api::ServerInfo;
 use torii_api_types::status::ProblemCode;
@@ -171,8 +170,8 @@ pub(crate) struct KdsClient {
     /// Identifies this process, so that the global can detect two zones with the same name.
     pub(crate) instance: Arc<ZoneInstanceId>,
     pub(crate) status: Arc<watch::Sender<KdsClientStatus>>,
-    /// The connection to the global, once the global has passed the fencing checks.
-    pub(crate) channel: watch::Sender<Option<Channel>>,
+    /// The encrypted successor of the zone's token, in case the store could not save it.
+    pub(crate) renewed_token: watch::Sender<Vec<u8>>,
     /// Notified to reconnect immediately, after an operator accepts the global or the token changes.
     pub(crate) reconnect: Arc<Notify>,
     /// Tracks the transaction that is being persisted. There is at most one.
@@ -239,6 +238,7 @@ impl KdsClient {
             Ok(channel) => channel,
             Err(error) => return error.to_string(),
         };
+        Box::pin(token_renewal::renew_if_expired(self, channel.clone())).await;
         let upload = async {
             // Sync from the global first. A zone that lost its disk would otherwise report no
             // resources, and the global would delete them.
@@ -263,8 +263,7 @@ impl KdsClient {
         };
         let renewing = async {
             self.wait_until_connected().await;
-            self.channel.send_replace(Some(channel.clone()));
-            retry(|| token_renewal::run(self)).await
+            retry(|| token_renewal::run(self, channel.clone())).await
         };
         let silent = async {
             let node = address.to_string();
@@ -315,7 +314,6 @@ impl KdsClient {
     /// Records a disconnect and its cause. Returns whether the zone was connected.
     fn set_disconnected(&self, error: Option<String>) -> bool {
         let was_connected = !self.status.borrow().connected_to.is_empty();
-        self.channel.send_replace(None);
         self.update_status(|status| {
             status.connected_to.clear();
             status.upload_error.clear();

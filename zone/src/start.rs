@@ -378,7 +378,7 @@ impl Components {
             }),
             server_info,
             status: Arc::new(watch::Sender::new(kds_status)),
-            channel: watch::Sender::default(),
+            renewed_token: watch::Sender::default(),
             reconnect: Arc::new(Notify::new()),
             persist_tasks: TaskTracker::new(),
             pending_fence: Arc::default(),
@@ -531,7 +531,7 @@ impl Components {
         let streams = streams.add_service(limits);
         let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
         let streams = streams.add_service(traffic);
-        let tokens = ProxyTokenService::server(admission.clone(), self.kds_client.clone());
+        let tokens = ProxyTokenService::server(admission.clone());
         let streams = streams.add_service(tokens);
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);

@@ -93,7 +93,7 @@ impl TestZone {
         let advertised_services = AdvertisedServices::default();
         let engine = engine.with_advertised_services(advertised_services.clone());
         tokio::spawn(engine.run(stop.clone()));
-        let keys = TokenKeys::new(&store);
+        let keys = TokenKeys::for_zone(&store, &torii_auth::token::ZoneKey::new("east", "ca"));
         let mode = torii_resource::Mode::Zone("east".to_owned());
         let server_info = torii_api::ServerInfo::for_current_process("test");
         let admission = ProxyAdmission {

@@ -41,7 +41,7 @@ enum TokensSubcommand {
     Rotate(Rotate),
 }
 
-/// List unexpired tokens issued by this control plane
+/// List the unexpired and the renewable tokens that this control plane issued
 #[derive(Args, Debug)]
 #[command(
     after_help = "Examples:\n  torii tokens list\n  torii tokens list --context east -o json"
@@ -259,6 +259,8 @@ fn render_table(tokens: &[TokenRecord], now: Timestamp, color: bool) -> String {
         let remaining = remaining(token.expires, now);
         let expires = if token.revoked {
             ("revoked", Some(TextStyle::Bad))
+        } else if token.expires <= now && token.is_renewable() {
+            ("renewable", None)
         } else {
             (remaining.as_str(), None)
         };

@@ -66,7 +66,7 @@ fn switches() -> Vec<(&'static str, Arg)> {
 fn check_switches(variable: Option<bool>) {
     for (server, switch) in switches() {
         let (long, field) = (switch.get_long().unwrap(), switch.get_id());
-        let default = ["traffic-counters", "traffic-samples", "renew-token"].contains(&long);
+        let default = ["traffic-counters", "traffic-samples"].contains(&long);
         for (suffix, flag) in [
             (None, None),
             (Some(""), Some(true)),

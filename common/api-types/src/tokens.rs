@@ -107,8 +107,11 @@ pub struct TokenRecord {
     /// The user's groups, the zone's scopes or the Dataplane's type and tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub permissions: Vec<String>,
-    /// Expiration time.
+    /// Expiration time of the token as it was issued. Its successors expire later.
     pub expires: Timestamp,
+    /// Whether this is the token of a zone or proxy that its holder cannot renew.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_renewal: bool,
     /// Serial number of the signing key, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<u64>,
@@ -131,10 +134,25 @@ impl TokenRecord {
             mesh: String::new(),
             permissions: vec![torii_auth::rbac::ADMIN.to_owned()],
             expires: token::expiry(jwt)?,
+            no_renewal: false,
             key: token::serial(jwt),
             by: actor.to_owned(),
             revoked: false,
         })
+    }
+
+    /// Returns whether the token can have successors.
+    pub fn is_renewable(&self) -> bool {
+        !self.no_renewal && !self.family().is_user()
+    }
+
+    /// Returns whether the token has expired and cannot have a valid successor. Renewals are not
+    /// recorded, so only a revocation or the deletion of its key rules out a successor.
+    pub fn has_ended(&self, keys: &KeyRing, now: Timestamp) -> bool {
+        self.expires <= now
+            && (!self.is_renewable()
+                || keys.is_revoked(&self.family(), &self.id)
+                || self.is_key_deleted(keys))
     }
 
     /// Returns whether the token's signing key was deleted, which invalidates the token.

@@ -7,6 +7,7 @@ use torii_resource::kinds::Secret;
 use torii_resource::{Resource, ResourceKey};
 
 use crate::keys::{KeyError, KeySecretRole, PublicKey, REPLACED_SUFFIX, SigningKey, TokenFamily};
+use crate::token::ZoneKey;
 
 /// A signing key is missing. The message is Kuma's and is printed by its clients (recorded from
 /// Kuma 2.13.9).
@@ -72,6 +73,7 @@ struct ReplacedKey {
 #[derive(Clone, Debug, Default)]
 pub struct KeyRing {
     families: BTreeMap<TokenFamily, Arc<FamilyKeys>>,
+    zone_key: Option<ZoneKey>,
 }
 
 impl KeyRing {
@@ -96,7 +98,26 @@ impl KeyRing {
             .map(|(family, keys)| (family, Arc::new(keys)));
         Self {
             families: shared.collect(),
+            ..Self::default()
         }
+    }
+
+    /// Makes this the ring of a zone, which renews the tokens of its proxies with `key`.
+    pub fn set_zone_key(&mut self, key: ZoneKey) {
+        self.zone_key = Some(key);
+    }
+
+    /// Returns the key of the zone, or `None` at the global control plane.
+    pub fn zone_key(&self) -> Option<&ZoneKey> {
+        self.zone_key.as_ref()
+    }
+
+    /// Returns the unverified token that this zone has renewed, if `token` is such a successor.
+    pub(crate) fn original_of(&self, token: &str, family: &TokenFamily) -> Option<String> {
+        if family.is_user() {
+            return None;
+        }
+        self.zone_key()?.open(token)
     }
 
     /// Reloads one family from `resources`. Other families are left untouched because parsing keys

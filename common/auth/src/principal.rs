@@ -53,6 +53,8 @@ pub(crate) struct Credential {
     pub(crate) id: String,
     pub(crate) issued_at: Timestamp,
     pub(crate) expires_at: Timestamp,
+    /// Set for a successor from this zone.
+    pub(crate) original_expires_at: Option<Timestamp>,
 }
 
 impl fmt::Debug for Credential {
@@ -288,6 +290,11 @@ impl Principal {
         })
     }
 
+    /// Returns the expiry of the token in a proxy's file, if the proxy has presented a successor.
+    pub fn original_expires(&self) -> Option<Timestamp> {
+        self.credential.as_ref()?.original_expires_at
+    }
+
     /// Returns when the token expires, or `None` if the caller has no token.
     pub fn expires(&self) -> Option<Timestamp> {
         self.credential
@@ -314,7 +321,7 @@ pub struct DataplaneToken {
     mesh: String,
     raw: Arc<str>,
     claims: Arc<DataplaneClaims>,
-    pub(crate) credential: Arc<Credential>,
+    credential: Arc<Credential>,
 }
 
 impl fmt::Debug for DataplaneToken {
@@ -329,7 +336,7 @@ impl DataplaneToken {
         &self.mesh
     }
 
-    /// Returns the raw token if the global control plane issued it, or `None` if a zone signed it
+    /// Returns the original token if the global control plane issued it, or `None` if a zone signed it
     /// with its own key.
     pub fn global_token(&self) -> Option<&Arc<str>> {
         (self.credential.serial < FIRST_ZONE_SERIAL).then_some(&self.raw)
@@ -391,7 +398,7 @@ impl DataplaneToken {
         let (claims, credential) = token::verify_with_credential(token, ring, &family, now)?;
         Ok(Self {
             mesh: mesh.to_owned(),
-            raw: Arc::from(token),
+            raw: Arc::from(ring.original_of(token, &family).as_deref().unwrap_or(token)),
             claims: Arc::new(claims),
             credential: Arc::new(credential),
         })

@@ -11,6 +11,7 @@ mod file;
 mod login_id;
 pub mod renewal;
 mod role;
+mod zone_key;
 mod zone_scope;
 
 use std::time::Duration;
@@ -25,6 +26,7 @@ use serde_json::{Map, Value};
 use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{SigningKey, TokenFamily};
 use crate::principal::Credential;
+use crate::validity::Validity;
 
 pub use self::cipher::TokenCipher;
 pub use self::claims::{Claims, DataplaneClaims, JoinClaims, NodeClaims, UserClaims, ZoneClaims};
@@ -32,6 +34,7 @@ pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
 pub use self::login_id::LoginId;
 pub use self::role::DataplaneRole;
+pub use self::zone_key::ZoneKey;
 pub use self::zone_scope::ZoneScope;
 
 /// Tokens are backdated by this much to tolerate clock skew (kds §3.2).
@@ -350,24 +353,37 @@ pub(crate) fn verify_with_credential<C: Claims>(
         let key = NoSigningKey::new(family, serial);
         return Err(or_wrong_kind(TokenError::UnknownKey { kind, key }));
     }
-    let key = token.rsplit_once('.').and_then(|(message, signature)| {
+    let original = ring.original_of(token, family);
+    let signed = original.as_deref().unwrap_or(token);
+    let key = signed.rsplit_once('.').and_then(|(message, signature)| {
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
         let mut keys = ring.verification_keys(family, serial);
         keys.find(|key| key.verifies(message.as_bytes(), &signature))
     });
     let key = key.ok_or_else(|| or_wrong_kind(TokenError::BadSignature { kind }))?;
-    let claims = decode_claims(token).ok_or_else(|| malformed("claims are not a JSON object"))?;
-    let expires_at = check_validity_period(kind, &claims, now)?;
+    let mut claims =
+        decode_claims(signed).ok_or_else(|| malformed("claims are not a JSON object"))?;
+    if original.is_some()
+        && let Some(validity) = Validity::from_token(token)
+    {
+        renewal::set_validity(&mut claims, validity);
+    }
     let id = claims
         .get("jti")
         .and_then(Value::as_str)
-        .filter(|id| !id.is_empty())
-        .ok_or_else(|| malformed("missing ID (`jti`), which is required for revocation"))?;
+        .unwrap_or_default();
+    // Before the expiry, so that a proxy that was off learns that it must stop.
     if ring.is_revoked(family, id) {
         return Err(TokenError::Revoked {
             kind,
             id: id.to_owned(),
         });
+    }
+    let expires_at = check_validity_period(kind, &claims, now)?;
+    if id.is_empty() {
+        return Err(malformed(
+            "missing ID (`jti`), which is required for revocation",
+        ));
     }
     let zone = claims.get("aud").and_then(Value::as_str);
     if let (Some(zone), TokenFamily::User) = (zone, family) {
@@ -386,6 +402,7 @@ pub(crate) fn verify_with_credential<C: Claims>(
             .and_then(Value::as_f64)
             .map_or(expires_at, to_timestamp),
         expires_at,
+        original_expires_at: original.as_deref().and_then(expiry),
     };
     let claims = C::from_claims(Value::Object(claims))
         .map_err(|_| malformed("claims do not match this kind of token"))?;

@@ -16,7 +16,9 @@ use serde::de::IgnoredAny;
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
 use torii_resource::gateway_api::{self, SourceMeta};
-use torii_resource::kinds::{DRAIN_CONFIG_PREFIX, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
+use torii_resource::kinds::{
+    DRAIN_CONFIG_PREFIX, TOKEN_GRACE_PERIOD_CONFIG, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX,
+};
 use torii_resource::meta::label;
 use torii_resource::namespace::{NAMESPACES_LABEL, is_producer_policy};
 use torii_resource::targetref::names_kubernetes_object;
@@ -378,11 +380,11 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
 /// Applies the allowlist for system kinds (kds §4.9, §10.2 P10). Zones receive the cluster ID, the
 /// trust bundle, VIP allocations, and the public keys and revocation list of zone tokens, which
 /// they need to authenticate ingresses and egresses. Torii zones also receive those of user tokens,
-/// and the drains.
+/// the drains, and the Configs about tokens.
 fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
     match resource.key.kind.as_str() {
         "Config" => match resource.key.name.as_str() {
-            TRUST_BUNDLE_CONFIG => variant.is_torii(),
+            TRUST_BUNDLE_CONFIG | TOKEN_GRACE_PERIOD_CONFIG => variant.is_torii(),
             name if name.starts_with(VIP_CONFIG_PREFIX) => variant.is_torii(),
             name if name.starts_with(DRAIN_CONFIG_PREFIX) => variant.is_torii(),
             name => name == CLUSTER_ID_CONFIG,

@@ -3,7 +3,9 @@
 
 use tonic::Status;
 
+use torii_api::tokens::grace_period;
 use torii_auth::DataplaneToken;
+use torii_auth::token::renewal;
 use torii_runtime::clock;
 use torii_store::Proposal;
 
@@ -22,7 +24,10 @@ pub(super) async fn verify_and_place(
     token: &str,
 ) -> Result<(), Status> {
     let zone = &client.zone;
-    let verified = DataplaneToken::verify(token, &zones.keys.load(), clock::now())
+    // A zone presents the original, because only that zone can verify its successors.
+    let grace_period = grace_period::load(&zones.store.view());
+    let time = renewal::verification_time(token, grace_period, clock::now());
+    let verified = DataplaneToken::verify(token, &zones.keys.load(), time)
         .and_then(|verified| verified.check_zone(zone).map(|()| verified))
         .map_err(|error| Status::invalid_argument(error.client_message()))?;
     let mesh = verified.mesh();

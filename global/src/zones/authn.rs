@@ -9,9 +9,10 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
+use torii_api::tokens::grace_period;
 use torii_audit::{EventKind, note};
 use torii_auth::rbac::{Action, check};
-use torii_auth::token::{TokenError, TokenKind, ZoneClaims};
+use torii_auth::token::{TokenError, TokenKind, ZoneClaims, renewal};
 use torii_auth::{KeyRing, Principal, bearer_or_raw, token};
 use torii_kds::kuma::{ZoneHeaders, header};
 use torii_runtime::{PeerInfo, clock, untrusted};
@@ -20,6 +21,9 @@ use super::state::KdsServerState;
 use crate::status::aggregate::describe_instance;
 use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
+
+/// The only method that accepts an expired token.
+const RENEWAL_PATH: &str = "/torii.status.v1.ZoneStatus/RenewToken";
 
 /// A zone that passed authentication.
 #[derive(Clone, Debug)]
@@ -68,8 +72,14 @@ impl Authenticator for KdsServerState {
         let keys = self.keys.load();
         let from = head.extensions.get::<PeerInfo>();
         let from = from.map(|peer| peer.remote.ip());
-        let now = clock::now();
-        let zone_auth = authenticate_zone(&metadata, from, &self.allowlist, &keys, now);
+        let mut time = clock::now();
+        if head.uri.path() == RENEWAL_PATH
+            && let Some(value) = metadata.get(header::AUTHORIZATION)
+        {
+            let token = bearer_or_raw(value.to_str().unwrap_or_default());
+            time = renewal::verification_time(token, grace_period::load(&self.store.view()), time);
+        }
+        let zone_auth = authenticate_zone(&metadata, from, &self.allowlist, &keys, time);
         if let Ok(zone) = &zone_auth {
             note::caller(&zone.principal);
             if head.uri.path().ends_with("/GlobalToZoneSync") {

@@ -13,7 +13,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_api::authn::authn_layer::require_authentication;
-use torii_api::tokens::token_records;
+use torii_api::tokens::grace_period;
 use torii_auth::token::renewal;
 use torii_kds::driver;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
@@ -42,8 +42,7 @@ use super::{attestation, query_stream, status_stream, sync_service};
 use crate::status::aggregate::describe_instance;
 use crate::status::traffic::MAX_TRAFFIC_BYTES;
 
-/// Maximum number of concurrent calls of a zone to one method. It is more than a connection carries,
-/// because a zone forwards the renewals of all proxies that share a token at the same moment. Of the
+/// Maximum number of concurrent calls of a zone to one method. It is more than a connection carries. Of the
 /// long-lived streams, the registry keeps only the newest.
 const MAX_ZONE_CALLS: usize = 128;
 
@@ -231,14 +230,12 @@ impl ZoneStatus for KdsServerState {
     ) -> Result<Response<RenewTokenResponse>, Status> {
         let zone = Self::authorize(&request)?.zone;
         let token = request.into_inner().token;
-        let successor = renewal::renew(&token, &zone, &self.keys.load(), clock::now())
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
-        token_records::record_renewal(&self.store, &successor, &format!("zone {zone}"))
-            .await
-            .map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(Response::new(RenewTokenResponse {
-            token: successor.token,
-        }))
+        let grace_period = grace_period::load(&self.store.view());
+        let successor =
+            renewal::renew_zone(&token, &zone, &self.keys.load(), grace_period, clock::now())
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        tracing::info!(%zone, "renewed the token of a zone");
+        Ok(Response::new(RenewTokenResponse { token: successor }))
     }
 }
 

@@ -31,20 +31,6 @@ pub struct AgentFlags {
     #[arg(long, value_name = "FILE", env = "TORII_DP_DATAPLANE_TOKEN_FILE")]
     pub(crate) dataplane_token_file: Option<PathBuf>,
 
-    /// Renew the token after half of its lifetime. Turn this off if --state-dir does not outlive the
-    /// process, so that status warns before the token in the file expires
-    #[arg(
-        long,
-        value_name = "BOOL",
-        env = "TORII_DP_RENEW_TOKEN",
-        default_value_t = true,
-        action = clap::ArgAction::Set,
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
-    pub(crate) renew_token: bool,
-
     /// Proxy type [default: the type in the file, or dataplane]
     #[arg(long, value_name = "TYPE", env = "TORII_DP_PROXY_TYPE", value_enum)]
     pub(crate) proxy_type: Option<ProxyType>,

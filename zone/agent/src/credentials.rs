@@ -14,7 +14,7 @@ const CA_FLAG: &str = "--ca-cert-file";
 const TOKEN_FLAG: &str = "--dataplane-token-file";
 
 /// The last valid contents of the CA file and the token file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ZoneCredentials {
     ca_file: PathBuf,
     token_file: Option<PathBuf>,
@@ -77,11 +77,16 @@ impl ZoneCredentials {
         self.successor.as_ref().or(self.token.as_ref())
     }
 
-    /// Uses a successor from now on. Returns `false` if it does not succeed the current token.
+    /// Returns the token in the file.
+    pub(crate) fn original(&self) -> Option<&RedactedString> {
+        self.token.as_ref()
+    }
+
+    /// Uses a token from now on. Returns `false` unless it is the one in the file or a successor of it.
     pub(crate) fn set_successor(&mut self, successor: &str) -> bool {
-        let is_successor = self
-            .token()
-            .is_some_and(|token| renewal::is_successor(successor, token.expose()));
+        let is_successor = self.original().is_some_and(|token| {
+            successor == token.expose() || renewal::is_successor(successor, token.expose())
+        });
         if is_successor {
             self.successor = Some(RedactedString::new(successor));
         }

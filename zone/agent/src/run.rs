@@ -279,7 +279,7 @@ impl AgentFlags {
         if source == Source::Disk {
             xds_proxy.start_from_disk();
         }
-        xds_proxy.start_calls(&request, EnvoyAdmin::new(&admin), self.renew_token);
+        xds_proxy.start_calls(&request, EnvoyAdmin::new(&admin));
         if let Some(traffic) = &mut traffic {
             traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
             if proxy.may_be_builtin_gateway() && request.resources.max_heap_size_bytes > 0 {

@@ -104,8 +104,7 @@ impl StateDir {
         }
     }
 
-    /// Deletes the configuration, with its keys, after the zone said that the token is revoked. The
-    /// successor stays: the original may have expired, which the zone would report instead.
+    /// Deletes the configuration, with its keys, after the zone said that the token is revoked.
     pub(crate) fn remove_after_revocation(&self) {
         tracing::warn!("the token is revoked; deleting the saved configuration");
         self.remove(StateFile::Config);

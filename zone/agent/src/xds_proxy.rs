@@ -12,7 +12,7 @@ mod channel;
 mod load_reports;
 mod messages;
 mod saved_config;
-mod token_renewal;
+pub(crate) mod token_renewal;
 
 use std::convert::Infallible;
 use std::io;
@@ -61,6 +61,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(15);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// gRPC status code for a retryable failure.
 const UNAVAILABLE: &str = "14";
+/// gRPC status code for a rejected token.
+const UNAUTHENTICATED: &str = "16";
 const PAUSED: &str = "another process is replacing this one";
 
 /// A running xDS proxy. Dropping it stops the proxy.
@@ -74,7 +76,8 @@ pub(crate) struct XdsProxy {
 /// Body of a stream to the zone, from Envoy or from the agent itself.
 type UpstreamBody = Either<Either<RequestStream, EnrichedLoadReports>, tonic::body::Body>;
 
-type ZoneClient = legacy::Client<TimeoutConnector<HttpsConnector<HttpConnector>>, UpstreamBody>;
+type ZoneClient<B = UpstreamBody> =
+    legacy::Client<TimeoutConnector<HttpsConnector<HttpConnector>>, B>;
 
 /// Forwards streams to the zone.
 #[derive(Debug)]
@@ -94,8 +97,8 @@ struct StreamForwarder {
     is_paused: AtomicBool,
     /// The token of the latest ADS stream.
     token_in_use: Mutex<Option<RedactedString>>,
-    /// Canceled when the zone first accepts an ADS stream.
-    connected: CancellationToken,
+    /// Notified when the zone does not accept the token of a stream.
+    token_rejected: Notify,
     /// Canceled when the zone says that the current token is revoked.
     revoked: CancellationToken,
     /// Notified to close Envoy's connections.
@@ -127,7 +130,7 @@ impl XdsProxy {
             use_saved: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
             token_in_use: Mutex::default(),
-            connected: CancellationToken::new(),
+            token_rejected: Notify::new(),
             revoked: CancellationToken::new(),
             disconnect: Notify::new(),
         });
@@ -146,13 +149,13 @@ impl XdsProxy {
         })
     }
 
-    /// Starts the agent's own calls as `proxy`: it renews the token if `renews` is set, and lets the
+    /// Starts the agent's own calls as `proxy`: it renews the token, and lets the
     /// zone read the statistics, clusters and config dump from `admin`.
-    pub(crate) fn start_calls(&self, proxy: &ProxyRequest, admin: EnvoyAdmin, renews: bool) {
+    pub(crate) fn start_calls(&self, proxy: &ProxyRequest, admin: EnvoyAdmin) {
         let forwarder = || Arc::clone(&self.forwarder);
         let mut tasks = lock(&self.tasks);
         tasks.spawn(admin_stream::run(forwarder(), proxy.node(), admin));
-        tasks.spawn(token_renewal::run(forwarder(), proxy.node(), renews));
+        tasks.spawn(token_renewal::run(forwarder(), proxy.node()));
     }
 
     /// Returns what Envoy has accepted.
@@ -282,6 +285,10 @@ impl StreamForwarder {
         let attempt = is_ads.then(|| AdsAttempt::start(self));
         let (response, is_accepted) = match self.send(request, observer()).await {
             Ok(response) => {
+                let code = response.headers().get("grpc-status");
+                if code.is_some_and(|code| code == UNAUTHENTICATED) {
+                    self.token_rejected.notify_one();
+                }
                 if response.headers().contains_key(REVOKED_HEADER) && current_token() == token {
                     self.cache.record_revocation();
                     self.revoked.cancel();
@@ -301,12 +308,10 @@ impl StreamForwarder {
                 (unavailable(&reason), false)
             }
         };
-        if let Some(attempt) = attempt {
-            if is_accepted {
-                self.connected.cancel();
-            } else {
-                attempt.fail();
-            }
+        if let Some(attempt) = attempt
+            && !is_accepted
+        {
+            attempt.fail();
         }
         response
     }
@@ -427,7 +432,11 @@ fn unavailable(reason: &str) -> ProxyResponse {
 }
 
 /// Returns an HTTP/2 client that trusts only the PEM certificates in `ca`.
-fn zone_client(ca: &str) -> Result<ZoneClient, ClientError> {
+fn zone_client<B>(ca: &str) -> Result<ZoneClient<B>, ClientError>
+where
+    B: hyper::body::Body + Send,
+    B::Data: Send,
+{
     let connector = HttpsConnectorBuilder::new()
         .with_tls_config(tls_config(ca)?)
         .https_only()

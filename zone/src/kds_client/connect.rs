@@ -203,7 +203,7 @@ pub(super) async fn build_request<T>(
     }
     let config = &kds.config;
     let original = read_token(config).await?;
-    let token = original.map(|original| token_renewal::current(&kds.store.view(), original));
+    let token = original.map(|original| token_renewal::current(kds, &original));
     let validity = token.as_deref().and_then(Validity::from_token);
     if let Some(token) = &validity {
         expiry::record_zone_token(&config.name, token);

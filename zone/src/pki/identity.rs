@@ -13,7 +13,7 @@ use torii_auth::KeyRing;
 use torii_auth::keys::{KeyError, KeySecretRole, SigningKey, TokenFamily};
 use torii_auth::local_ca::{self, LocalCaError};
 use torii_auth::tls::{self, CertificateFiles, ClientAuth, TlsError, fingerprint, write_private};
-use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue, verify_user};
+use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, ZoneKey, issue, verify_user};
 use torii_auth::validity::CLOCK_ERROR_ALLOWANCE;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, Resource, ResourceKey};
@@ -101,6 +101,8 @@ pub(crate) struct ZoneIdentity {
     pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
     /// Identity that this zone's ingresses use for reverse tunnels.
     pub(crate) tunnel: TunnelIdentity,
+    /// Renews the tokens of proxies. All nodes of the zone must have the same.
+    pub(crate) token_key: ZoneKey,
 }
 
 /// Loads the CA from the data directory, creating it on first start.
@@ -148,6 +150,7 @@ pub(crate) fn load_identity(
         dataplane_tls,
         kuma_certificate: kuma_certificate.map(Arc::new),
         tunnel,
+        token_key: ZoneKey::new(&config.name, &ca.key_pem()),
     })
 }
 

@@ -113,6 +113,8 @@ impl Authenticator for ProxyAdmission {
         };
         let verified = if token.is_empty() {
             Err(TokenError::Missing { kind })
+        } else if head.uri.path() == super::token_renewal::PATH {
+            self.verify_for_renewal(token)
         } else {
             self.verify(token)
         };
@@ -176,7 +178,7 @@ impl Admission for ProxyAdmission {
 
 impl ProxyAdmission {
     /// Returns the name of this zone.
-    fn zone(&self) -> &str {
+    pub(super) fn zone(&self) -> &str {
         match &*self.api.mode {
             Mode::Zone(name) => name,
             Mode::Global => "",

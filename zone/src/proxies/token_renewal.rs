@@ -1,39 +1,43 @@
-//! The gRPC service on which the agents of connected proxies renew their tokens.
+//! The gRPC service on which agents renew their tokens. It needs neither the global control plane nor
+//! a write.
 
 use tonic::{Request, Response, Status};
 
-use torii_api::tokens::token_records;
-use torii_auth::token::renewal::{self, RenewError};
-use torii_auth::{IssueError, bearer_or_raw};
-use torii_runtime::clock;
+use torii_api::tokens::grace_period;
+use torii_auth::token::renewal;
+use torii_auth::{ProxyToken, TokenError, bearer_or_raw};
+use torii_runtime::{clock, untrusted};
 use torii_status_proto::status::v1::proxy_tokens_server::{ProxyTokens, ProxyTokensServer};
 use torii_status_proto::status::v1::{RenewProxyTokenRequest, RenewTokenResponse};
 
 use super::admin_stream::decode_node;
-use super::admission::{ProxyAdmission, verified_token};
-use crate::kds_client::KdsClient;
+use super::admission::{ProxyAdmission, parse_node_id, verified_token};
+use super::authn::check_token_subject;
 
+/// The only method that accepts an expired token.
+pub(super) const PATH: &str = "/torii.status.v1.ProxyTokens/RenewProxyToken";
 /// Maximum size of a request, in bytes.
 const MAX_REQUEST_BYTES: usize = 128 << 10;
 
-/// Signs the successors of the zone's own tokens, and asks the global for those of the others.
+impl ProxyAdmission {
+    /// Verifies a token that may be in its grace period.
+    pub(super) fn verify_for_renewal(&self, token: &str) -> Result<ProxyToken, TokenError> {
+        let grace_period = grace_period::load(&self.store.view());
+        let time = renewal::verification_time(token, grace_period, clock::now());
+        ProxyToken::verify(token, self.zone(), &self.keys.load(), time)
+    }
+}
+
+/// Renews the tokens of the zone's proxies, whoever issued them.
 #[derive(Debug)]
 pub(crate) struct ProxyTokenService {
     admission: ProxyAdmission,
-    kds_client: KdsClient,
 }
 
 impl ProxyTokenService {
     /// Returns the service.
-    pub(crate) fn server(
-        admission: ProxyAdmission,
-        kds_client: KdsClient,
-    ) -> ProxyTokensServer<Self> {
-        let service = Self {
-            admission,
-            kds_client,
-        };
-        ProxyTokensServer::new(service).max_decoding_message_size(MAX_REQUEST_BYTES)
+    pub(crate) fn server(admission: ProxyAdmission) -> ProxyTokensServer<Self> {
+        ProxyTokensServer::new(Self { admission }).max_decoding_message_size(MAX_REQUEST_BYTES)
     }
 }
 
@@ -46,28 +50,50 @@ impl ProxyTokens for ProxyTokenService {
         let admission = &self.admission;
         let verified = verified_token(request.extensions())?;
         let node = decode_node(&request.get_ref().node)?;
-        let (id, _) = admission.authorize_node(&verified, &node).await?;
-        if !admission.snapshots.is_connected(&id) {
-            let reason = format!("{} is not connected", id.key());
-            return Err(Status::failed_precondition(reason));
-        }
+        let id = parse_node_id(&node.id, node.metadata.as_ref())?;
+        check_token_subject(&verified, &id)
+            .map_err(|error| Status::unauthenticated(error.client_message()))?;
         let header = request.metadata().get("authorization");
         let token = header.and_then(|value| value.to_str().ok());
         let token = bearer_or_raw(token.unwrap_or_default());
-        let zone = &self.kds_client.config.name;
-        let token = match renewal::renew(token, zone, &admission.keys.load(), clock::now()) {
-            Ok(successor) => {
-                let by = format!("dataplane {id}");
-                token_records::record_renewal(&admission.store, &successor, &by)
-                    .await
-                    .map_err(|error| Status::unavailable(error.to_string()))?;
-                successor.token
-            }
-            Err(RenewError::Issue(IssueError::NoSigningKey(_))) => {
-                self.kds_client.request_successor(token.to_owned()).await?
-            }
-            Err(error) => return Err(Status::failed_precondition(error.to_string())),
-        };
-        Ok(Response::new(RenewTokenResponse { token }))
+        let grace_period = grace_period::load(&admission.store.view());
+        let successor =
+            renewal::renew_proxy(token, &admission.keys.load(), grace_period, clock::now())
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        tracing::info!(proxy = %untrusted(&node.id), token_id = verified.id(), "renewed the token of a proxy");
+        Ok(Response::new(RenewTokenResponse { token: successor }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use torii_api::authn::authn_layer::Authenticator as _;
+    use torii_api::resources::system_change;
+
+    use super::*;
+    use crate::testing::{TestZone, expired_token};
+
+    fn accepts(zone: &TestZone, path: &str, token: &str) -> bool {
+        let request = http::Request::post(path).header("authorization", token);
+        let (head, ()) = request.body(()).unwrap().into_parts();
+        zone.admission.authenticate(&head).is_ok()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn expired_token_is_accepted_only_for_renewal_within_stored_grace_period() {
+        let zone = TestZone::synced().await;
+        let token = expired_token("gw");
+        assert!(accepts(&zone, PATH, &token));
+        assert!(!accepts(
+            &zone,
+            "/torii.status.v1.ProxyAdmin/StreamAdminRequests",
+            &token
+        ));
+        let limit = grace_period::to_resource(Duration::from_secs(3600));
+        zone.commit(vec![system_change::create(limit)], None).await;
+        assert!(!accepts(&zone, PATH, &token));
+        zone.shutdown().await;
     }
 }

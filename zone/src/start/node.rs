@@ -117,8 +117,8 @@ pub(super) async fn run_node(
     let node = Node {
         config: Arc::clone(&config),
         cluster,
+        keys: TokenKeys::for_zone(&store, &identity.token_key),
         identity,
-        keys: TokenKeys::new(&store),
         audit_log: AuditLog::open(config.audit.clone(), format!("zone {}", config.name)),
         oidc_providers,
         api_certificate,

@@ -23,7 +23,7 @@ exits. A second signal stops it immediately. The exit code is Envoy's. SIGUSR1 r
 is like `torii dp reload`.
 
 If the zone is not available, the proxy starts from the last configuration that Envoy accepted, which is in --state-dir.
-While it is connected, it renews its token.
+It renews its token at the zone.
 
 The CA file and the token file are reread whenever Envoy connects to the zone. To replace either, overwrite the file.
 The Envoy admin API listens on a Unix socket that only its owner can access. The path is logged at startup:

@@ -30,8 +30,8 @@ kuma.io/protocol. A token with only --name works with a Dataplane that an operat
 with `torii dp run --dataplane-file`, because the proxy could then claim any service. A token issued by a zone is valid
 only in that zone.
 
-Tokens expire after 30 days unless you set --valid-for. A connected `torii dp run` renews its token after half of that
-time, until the token is revoked. `kuma-dp` does not.";
+Tokens expire after 30 days unless you set --valid-for. `torii dp run` renews its token after half of that
+time, and also after its expiry, until the token is revoked. --no-renewal rules that out. `kuma-dp` does not renew.";
 
 /// Issue a token for a data plane proxy
 #[derive(Args, Debug)]

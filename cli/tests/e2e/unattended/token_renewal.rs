@@ -33,6 +33,17 @@ async fn replace_token(
     token
 }
 
+/// Restarts the zone without its store, and with `backup` as its `own.backup`.
+async fn restore_zone(deployment: &LocalDeployment, backup: &[u8]) {
+    let zone = &deployment.zone("east").unwrap().control_plane;
+    let dir = deployment.layout().data_dir("east");
+    zone.stop().await;
+    fs::remove_dir_all(dir.join("store")).unwrap();
+    fs::write(dir.join("own.backup"), backup).unwrap();
+    zone.start().await.unwrap();
+    deployment.wait_zone_ready("east").await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
@@ -51,6 +62,8 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
 
     let for_zone = [&["zone-token", "--zone", "east"][..], &LIFETIME].concat();
     zone.stop().await;
+    let backup_file = deployment.layout().data_dir("east").join("own.backup");
+    let first_day = fs::read(&backup_file).unwrap();
     replace_token(&deployment, "east", None, &for_zone).await;
     zone.start().await.unwrap();
     gateway.kill9().await;
@@ -65,9 +78,10 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
     .await
     .unwrap();
 
-    // Both now depend on the successors that they have stored.
+    // Both hosts are rebuilt from their original files, without the successors.
     gateway.kill9().await;
-    zone.restart().await.unwrap();
+    fs::remove_dir_all(deployment.layout().data_dir("gateway-east")).unwrap();
+    restore_zone(&deployment, &first_day).await;
     gateway.start().await.unwrap();
     deployment
         .apply(&route_with_header("x-change", "renewed"))
@@ -79,7 +93,7 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
     deployment.torii(&revoke, "").await.unwrap();
     wait_for_log(&deployment, "gateway-east", "revoked, so it has stopped", 0).await;
 
-    // A zone renews its own tokens alone.
+    // A token that the zone issued is renewed in the same way.
     let log = fs::read_to_string(gateway.log()).unwrap();
     replace_token(&deployment, "gateway-east", Some("east"), &short).await;
     gateway.kill9().await;

@@ -64,11 +64,12 @@ pub(super) async fn issue(
         mesh: String::new(),
         permissions: user.groups.clone(),
         expires: id.expires(),
+        no_renewal: false,
         key: token::serial(&jwt),
         by: format!("login at provider {}", provider.name),
         revoked: false,
     };
-    token_records::commit(&api.store, &record, now).await?;
+    token_records::commit(&api.store, &keys, &record, now).await?;
     note::caller(&user.clone().identity());
     note::issued_token(&jwt);
     note::kind(EventKind::Login);

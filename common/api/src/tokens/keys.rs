@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use torii_auth::token::ZoneKey;
 use torii_auth::{KeyRing, TokenFamily};
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Kind as _, Resource};
@@ -37,11 +38,20 @@ struct LoadedKeys {
 impl TokenKeys {
     /// Loads the keys from `store` and tracks later changes.
     pub fn new(store: &Store) -> Self {
+        Self::open(store, None)
+    }
+
+    /// Like [`Self::new`], for a zone that renews the tokens of its proxies with `key`.
+    pub fn for_zone(store: &Store, key: &ZoneKey) -> Self {
+        Self::open(store, Some(key))
+    }
+
+    fn open(store: &Store, zone_key: Option<&ZoneKey>) -> Self {
         let view = store.view();
         let loaded = LoadedKeys {
             store: store.clone(),
             watch: store.watch(view.revision()),
-            ring: Arc::new(load_ring(&view)),
+            ring: Arc::new(load_ring(&view, zone_key)),
         };
         Self(Arc::new(Shared {
             loaded: Mutex::new(loaded),
@@ -95,7 +105,7 @@ impl LoadedKeys {
                     changed.extend(families.flatten().map(|(family, _)| family));
                 }
                 StoreEvent::Snapshot(view) => {
-                    self.ring = Arc::new(load_ring(&view));
+                    self.ring = Arc::new(load_ring(&view, self.ring.zone_key()));
                     changed.clear();
                 }
             }
@@ -114,11 +124,14 @@ impl LoadedKeys {
 }
 
 /// Loads the key ring from a view.
-fn load_ring(view: &View) -> KeyRing {
+fn load_ring(view: &View, zone_key: Option<&ZoneKey>) -> KeyRing {
     let secrets = [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name]
         .into_iter()
         .flat_map(|kind| view.list(kind));
-    let ring = KeyRing::from_resources(secrets.map(|resource| &**resource));
+    let mut ring = KeyRing::from_resources(secrets.map(|resource| &**resource));
+    if let Some(key) = zone_key {
+        ring.set_zone_key(key.clone());
+    }
     log_invalid_keys(&ring);
     ring
 }

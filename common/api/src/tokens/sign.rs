@@ -112,11 +112,12 @@ pub(super) async fn issue<C: Claims>(
         mesh: mesh.to_owned(),
         permissions,
         expires: now.saturating_add(lifetime).unwrap_or(Timestamp::MAX),
+        no_renewal,
         key: token::serial(&jwt),
         by: request.identity.to_string(),
         revoked: false,
     };
-    token_records::commit(&request.api.store, &record, now).await?;
+    token_records::commit(&request.api.store, &keys, &record, now).await?;
     note::issued_token(&jwt);
     Ok(jwt)
 }

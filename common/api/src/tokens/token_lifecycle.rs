@@ -27,7 +27,7 @@ use crate::{resources::read, server::json, tokens::sign};
 /// Number of times that a revocation is retried after a concurrent change to the revocation list.
 pub(crate) const MAX_CONFLICT_RETRIES: usize = 5;
 
-/// Lists the unexpired tokens that this control plane issued.
+/// Lists the unexpired and the renewable tokens that this control plane issued.
 #[utoipa::path(
     get, path = "/torii/tokens", operation_id = "listTokens", tag = "Tokens",
     params(ConsistencyParameter, RevisionParameter),
@@ -133,7 +133,10 @@ fn select_tokens(
                 || selector.ids.contains(&token.id))
     });
     if selected.is_empty() && !selector.name.is_empty() {
-        let reason = format!("no unexpired token found for {:?}", selector.name);
+        let reason = format!(
+            "no unexpired or renewable token found for {:?}",
+            selector.name
+        );
         return Err(invalid("name", reason));
     }
     for id in &selector.ids {

@@ -10,7 +10,6 @@ use jiff::Timestamp;
 use torii_api_types::rollout::RolloutPhase;
 pub use torii_api_types::tokens::TokenRecord;
 use torii_audit::note;
-use torii_auth::token::{self, renewal::Successor};
 use torii_auth::{KeyRing, TokenFamily, TokenKind};
 use torii_resource::ResourceKey;
 use torii_rollout::{Record as _, Rollout};
@@ -63,10 +62,11 @@ pub fn to_change(record: &TokenRecord) -> Change {
 /// Stores the record of a new token, and deletes records that are no longer needed.
 pub(crate) async fn commit(
     store: &Store,
+    keys: &KeyRing,
     record: &TokenRecord,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    let mut changes = garbage_collect(&store.view(), now);
+    let mut changes = garbage_collect(&store.view(), keys, now);
     let change = to_change(record);
     let key = change.key.clone();
     changes.push(change);
@@ -80,66 +80,19 @@ pub(crate) async fn commit(
     Ok(())
 }
 
-/// Moves the expiry in a token's record to that of its successor, so that it can still be listed and
-/// revoked by name. Creates the record of a token that has none, such as one from Kuma. Call this
-/// before the successor is handed out.
-///
-/// # Errors
-/// Fails if the store does not accept the write.
-pub async fn record_renewal(
-    store: &Store,
-    successor: &Successor,
-    by: &str,
-) -> Result<(), StoreError> {
-    let id = token::id(&successor.token).unwrap_or_default();
-    let expires = token::expiry(&successor.token).unwrap_or(Timestamp::MAX);
-    let (kind, mesh) = match &successor.family {
-        TokenFamily::Dataplane { mesh } => (TokenKind::Dataplane, mesh.as_str()),
-        _ => (TokenKind::Zone, ""),
-    };
-    let view = store.view();
-    let stored = view
-        .list(KIND)
-        .filter(|record| record.key.name.starts_with(&id))
-        .filter_map(|record| Some((&record.key, decode(&record.spec)?)))
-        .find(|(_, record)| record.id == id);
-    let (mut changes, record) = match stored {
-        // Proxies that share a token get the same successor.
-        Some((_, record)) if record.expires >= expires => return Ok(()),
-        Some((key, record)) => (vec![delete(key)], record),
-        None => {
-            let record = TokenRecord {
-                id,
-                kind: kind.to_string(),
-                name: successor.name.clone(),
-                mesh: mesh.to_owned(),
-                key: token::serial(&successor.token),
-                ..TokenRecord::default()
-            };
-            (garbage_collect(&view, Timestamp::now()), record)
-        }
-    };
-    changes.push(to_change(&TokenRecord { expires, ..record }));
-    let proposal = Proposal {
-        changes,
-        by: by.to_owned(),
-        ..Proposal::default()
-    };
-    store.propose(proposal).await.map(drop)
-}
-
 /// Returns the keys of all records. A backup lacks the records created after it, but those tokens
 /// stay valid after a restore.
 pub fn record_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
     view.list(KIND).map(|record| record.key.clone())
 }
 
-/// Returns the unexpired tokens, including revoked ones, sorted by expiry.
+/// Returns the unexpired tokens, including revoked ones, and those that may have an unexpired
+/// successor. They are sorted by expiry.
 pub fn unexpired_tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<TokenRecord> {
     let mut tokens: Vec<TokenRecord> = view
         .list(KIND)
         .filter_map(|record| decode(&record.spec))
-        .filter(|token| token.expires > now)
+        .filter(|token| !token.has_ended(keys, now))
         .map(|token| TokenRecord {
             revoked: keys.is_revoked(&token.family(), &token.id),
             ..token
@@ -165,15 +118,19 @@ pub(crate) fn rollout_tokens(view: &View) -> Vec<TokenRecord> {
     tokens.collect()
 }
 
-/// Returns deletes for the records of expired tokens and, above the limit, of those that expire
+/// Returns deletes for the records of ended tokens and, above the limit, of those that expire
 /// first. Dataplane tokens are evicted before user and zone tokens, because thousands of pods per
-/// day may each get a token.
-fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
+/// day may each get a token. Those are not renewable, and go before the others.
+fn garbage_collect(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<Change> {
     let eviction_order = |record: &Bytes| {
-        let token = decode(record).filter(|token| token.expires > now);
+        let token = decode(record).filter(|token| !token.has_ended(keys, now));
         token.map(|token| {
             let is_dataplane = matches!(token.family(), TokenFamily::Dataplane { .. });
-            (!is_dataplane, token.expires)
+            (
+                !is_dataplane,
+                is_dataplane && token.is_renewable(),
+                token.expires,
+            )
         })
     };
     let mut records: Vec<_> = view
@@ -208,6 +165,45 @@ mod tests {
     use torii_store::StoreConfig;
 
     use super::*;
+    use crate::resources::system_change::create_secret;
+
+    #[tokio::test]
+    async fn record_outlives_expiry_only_while_successor_may_be_valid() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None)
+            .await
+            .unwrap();
+        let list = TokenFamily::Zone.revocations();
+        let mut proposal = Proposal {
+            changes: vec![create_secret(list, "revoked")],
+            ..Proposal::default()
+        };
+        for (id, kind, no_renewal, key) in [
+            ("renewable", "zone", false, None),
+            ("revoked", "zone", false, None),
+            ("key-deleted", "zone", false, Some(1)),
+            ("pod", "dataplane", true, None),
+            ("user", "user", false, None),
+        ] {
+            proposal.changes.push(to_change(&TokenRecord {
+                id: id.to_owned(),
+                kind: kind.to_owned(),
+                no_renewal,
+                key,
+                ..TokenRecord::default()
+            }));
+        }
+        store.propose(proposal).await.unwrap();
+        let keys = crate::TokenKeys::new(&store).load();
+        let listed = unexpired_tokens(&store.view(), &keys, Timestamp::MAX);
+        let ids: Vec<&str> = listed.iter().map(|token| token.id.as_str()).collect();
+        assert_eq!(ids, ["renewable"]);
+        assert_eq!(
+            garbage_collect(&store.view(), &keys, Timestamp::MAX).len(),
+            4
+        );
+        store.shutdown().await;
+    }
 
     #[tokio::test]
     async fn dataplane_tokens_are_evicted_before_user_and_zone_tokens() {
@@ -231,7 +227,7 @@ mod tests {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        let [evicted] = &garbage_collect(&store.view(), now)[..] else {
+        let [evicted] = &garbage_collect(&store.view(), &KeyRing::default(), now)[..] else {
             panic!("expected exactly one record to be evicted")
         };
         assert!(evicted.key.name.contains("dataplane"), "{}", evicted.key);

@@ -1,20 +1,23 @@
 //! Renews the tokens of zones and proxies (decision 036).
 //!
-//! A successor is the same token with `iat` and `exp` moved forward by half of its lifetime. It has
-//! the same ID and signing key, so whatever revokes the original also revokes it. It does not depend
-//! on the time of the request, so repeating a request gains nothing.
+//! A successor is the same token with `iat` and `exp` moved forward in steps of half of its lifetime.
+//! It has the same ID and depends on the same signing key, so whatever revokes the original also
+//! revokes it. Nothing is stored. The global control plane renews the token of a zone, and a zone
+//! renews those of its proxies, whoever issued them.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use serde_json::{Map, Value};
 
 use super::{
-    IssueError, TokenError, TokenKind, ZoneClaims, ZoneScope, decode_claims, raw_claims, sign,
-    unverified_kind, verify_with_credential,
+    IssueError, MAX_TOKEN_BYTES, TokenError, ZoneClaims, ZoneScope, decode_claims, raw_claims,
+    sign, verify_with_credential,
 };
-use crate::principal::Credential;
-use crate::{DataplaneToken, KeyRing, TokenFamily, Validity};
+use crate::{KeyRing, ProxyToken, TokenFamily, Validity};
 
+/// How long after its expiry a token can be renewed, unless the operator sets `--token-grace-period`.
+pub const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(2 * 365 * 24 * 3600);
 /// Longest time between two looks at the clock and the token file. A timer does not notice that the
 /// clock was set or the host suspended.
 const MAX_WAIT: Duration = Duration::from_secs(60);
@@ -36,69 +39,102 @@ pub enum RenewError {
     /// This control plane cannot sign the successor.
     #[error(transparent)]
     Issue(#[from] IssueError),
+    /// The zone has no key or no random numbers.
+    #[error("failed to encrypt the successor of the token")]
+    Encrypt,
+    /// The successor would not fit into a request.
+    #[error("the token is too long to be renewed; replace it with one that has fewer tags")]
+    TooLong,
 }
 
-/// A renewed token. It has no `Debug`, because it is a secret.
-#[expect(missing_debug_implementations, reason = "holds a token")]
-pub struct Successor {
-    /// The token.
-    pub token: String,
-    /// The keys that signed it.
-    pub family: TokenFamily,
-    /// The zone or Dataplane that it names. Empty if it is valid for any.
-    pub name: String,
+/// Returns the time at which to verify a token that is presented for renewal: its last valid second
+/// if it is renewable and expired less than `grace_period` ago, and otherwise `now`.
+pub fn verification_time(token: &str, grace_period: Duration, now: Timestamp) -> Timestamp {
+    if let Some(expiry) = super::expiry(token)
+        && expiry <= now
+        && now.duration_since(expiry).unsigned_abs() < grace_period
+        && is_renewable(token)
+    {
+        return expiry.checked_sub(Duration::from_secs(1)).unwrap_or(now);
+    }
+    now
 }
 
-/// Returns the successor of a token of `zone` or of one of its proxies.
+/// Returns the successor of the token of the control plane of `zone`.
 ///
 /// # Errors
 /// Fails if the token is invalid, not renewable or not due, or if `ring` lacks its private key.
-pub fn renew(
+pub fn renew_zone(
     token: &str,
     zone: &str,
     ring: &KeyRing,
+    grace_period: Duration,
     now: Timestamp,
-) -> Result<Successor, RenewError> {
-    let (name, credential) = verify(token, zone, ring, now)?;
-    let validity = Validity::from_token(token).filter(|_| is_renewable(token));
-    let (Some(validity), Some(mut claims)) = (validity, raw_claims(token)) else {
+) -> Result<String, RenewError> {
+    let time = verification_time(token, grace_period, now);
+    let (claims, credential) =
+        verify_with_credential::<ZoneClaims>(token, ring, &TokenFamily::Zone, time)?;
+    claims.check(zone, ZoneScope::ControlPlane)?;
+    let renewed = successor_claims(token, now)?;
+    let key = ring
+        .matching_signing_key(&credential.family, credential.serial, &credential.key)
+        .map_err(IssueError::from)?;
+    Ok(sign(&renewed, credential.kind, key, credential.serial)?)
+}
+
+/// Returns the successor of a proxy's token, which only the zone of `ring` accepts.
+///
+/// # Errors
+/// Fails if the token is invalid in that zone, not renewable or not due.
+pub fn renew_proxy(
+    token: &str,
+    ring: &KeyRing,
+    grace_period: Duration,
+    now: Timestamp,
+) -> Result<String, RenewError> {
+    let key = ring.zone_key().ok_or(RenewError::Encrypt)?;
+    let time = verification_time(token, grace_period, now);
+    if let ProxyToken::Dataplane(verified) = ProxyToken::verify(token, key.zone(), ring, time)? {
+        verified.check_zone(key.zone())?;
+    }
+    let original = key.open(token).unwrap_or_else(|| token.to_owned());
+    let successor = key
+        .seal(&original, successor_claims(token, now)?)
+        .ok_or(RenewError::Encrypt)?;
+    // The other headers of a request need room too.
+    if successor.len() > MAX_TOKEN_BYTES / 4 * 3 {
+        return Err(RenewError::TooLong);
+    }
+    Ok(successor)
+}
+
+/// Returns the claims of the successor that is in the first half of its lifetime at `now`.
+fn successor_claims(token: &str, now: Timestamp) -> Result<Map<String, Value>, RenewError> {
+    if !is_renewable(token) {
         return Err(RenewError::NotRenewable);
-    };
+    }
+    let validity = Validity::from_token(token).ok_or(RenewError::NotRenewable)?;
     let due = due_at(&validity);
     if now < due {
         return Err(RenewError::NotDue(due));
     }
-    let (from, until) = (validity.from.as_second(), validity.until.as_second());
-    // `nbf` stays, so that a verifier whose clock is behind accepts the successor at once.
-    claims.insert("iat".to_owned(), due.as_second().into());
-    claims.insert("exp".to_owned(), (until + due.as_second() - from).into());
-    let key = ring.matching_signing_key(&credential.family, credential.serial, &credential.key);
-    let key = key.map_err(IssueError::from)?;
-    Ok(Successor {
-        token: sign(&claims, credential.kind, key, credential.serial)?,
-        family: credential.family,
-        name,
-    })
+    let step = due.duration_since(validity.from).as_secs();
+    let age = now.duration_since(validity.from).as_secs();
+    let shift = SignedDuration::from_secs(age - age % step);
+    let renewed = Validity {
+        from: validity.from + shift,
+        until: validity.until.checked_add(shift).unwrap_or(Timestamp::MAX),
+    };
+    let mut claims = raw_claims(token).ok_or(RenewError::NotRenewable)?;
+    set_validity(&mut claims, renewed);
+    Ok(claims)
 }
 
-fn verify(
-    token: &str,
-    zone: &str,
-    ring: &KeyRing,
-    now: Timestamp,
-) -> Result<(String, Credential), TokenError> {
-    if unverified_kind(token) == Some(TokenKind::Zone) {
-        let (claims, credential) =
-            verify_with_credential::<ZoneClaims>(token, ring, &TokenFamily::Zone, now)?;
-        claims
-            .check(zone, ZoneScope::ControlPlane)
-            .or_else(|_| claims.check_any_proxy(zone))?;
-        return Ok((claims.zone, credential));
-    }
-    let verified = DataplaneToken::verify(token, ring, now)?;
-    verified.check_zone(zone)?;
-    let credential = Credential::clone(&verified.credential);
-    Ok((verified.claims().name.clone(), credential))
+/// Sets the only claims in which a successor differs. `nbf` stays, so that a verifier whose clock is
+/// behind accepts the successor at once.
+pub(super) fn set_validity(claims: &mut Map<String, Value>, validity: Validity) {
+    claims.insert("iat".to_owned(), validity.from.as_second().into());
+    claims.insert("exp".to_owned(), validity.until.as_second().into());
 }
 
 /// Returns whether `candidate` has the ID of `token` and a later expiry. Verifies neither.
@@ -106,7 +142,8 @@ pub fn is_successor(candidate: &str, token: &str) -> bool {
     super::id(candidate) == super::id(token) && super::expiry(candidate) > super::expiry(token)
 }
 
-fn is_renewable(token: &str) -> bool {
+/// Returns whether the token of a zone or proxy can have successors. Does not verify it.
+pub fn is_renewable(token: &str) -> bool {
     decode_claims(token).is_some_and(|claims| !claims.contains_key("norenew"))
         && Validity::from_token(token).is_some_and(|validity| validity.from < due_at(&validity))
 }
@@ -159,10 +196,11 @@ mod tests {
     use torii_resource::{Resource, ResourceKey, kinds};
 
     use super::*;
-    use crate::token::{self, DataplaneClaims};
-    use crate::{Principal, SigningKey, UserClaims};
+    use crate::token::{self, DataplaneClaims, ZoneKey};
+    use crate::{DataplaneToken, Principal, SigningKey, UserClaims};
 
     const LIFETIME: Duration = Duration::from_secs(995);
+    const GRACE: Duration = Duration::from_secs(12_000);
 
     /// Returns a time in seconds. A token that is issued at 5 is valid from 0 until 1,000.
     fn at(second: i64) -> Timestamp {
@@ -210,10 +248,10 @@ mod tests {
         };
         let mut token = original.clone();
         for due in [500, 1000, 1500] {
-            let early = renew(&token, "east", &ring, at(due - 1));
+            let early = renew_zone(&token, "east", &ring, GRACE, at(due - 1));
             assert!(matches!(early, Err(RenewError::NotDue(time)) if time == at(due)));
-            let late = renew(&token, "east", &ring, at(due + 499)).unwrap().token;
-            token = renew(&token, "east", &ring, at(due)).unwrap().token;
+            let late = renew_zone(&token, "east", &ring, GRACE, at(due + 499)).unwrap();
+            token = renew_zone(&token, "east", &ring, GRACE, at(due)).unwrap();
             assert_eq!(token, late);
             assert_eq!(token::expiry(&token), Some(at(due + 1000)));
             assert_eq!(without_times(&token), without_times(&original));
@@ -222,29 +260,121 @@ mod tests {
 
         let id = token::id(&original).unwrap();
         secrets.push(secret(TokenFamily::Zone.revocations(), &id));
-        let revoked = renew(&token, "east", &KeyRing::from_resources(&secrets), at(2000));
+        let revoked = renew_zone(
+            &token,
+            "east",
+            &KeyRing::from_resources(&secrets),
+            GRACE,
+            at(3000),
+        );
         assert!(matches!(
             revoked,
             Err(RenewError::Token(TokenError::Revoked { .. }))
         ));
     }
 
+    fn zone_ring(secrets: &[Resource], zone: &str, ca_key: &str) -> KeyRing {
+        let mut ring = KeyRing::from_resources(secrets);
+        ring.set_zone_key(ZoneKey::new(zone, ca_key));
+        ring
+    }
+
     #[test]
-    fn only_valid_renewable_tokens_of_zone_and_its_proxies_are_renewed() {
-        let ring = KeyRing::from_resources(&keys());
+    fn only_renewable_tokens_of_right_holder_are_renewed_within_grace_period() {
+        let secrets = keys();
+        let ring = zone_ring(&secrets, "east", "ca");
         let proxy = ring.issue(&proxy_claims(), at(5), LIFETIME).unwrap();
-        assert_eq!(renew(&proxy, "east", &ring, at(600)).unwrap().name, "gw-1");
-        let zone = ring.issue(&ZoneClaims::control_plane("east"), at(5), LIFETIME);
-        let user = ring.issue(&UserClaims::admin(), at(5), LIFETIME);
-        let last = ring.issue_without_renewal(&proxy_claims(), at(5), LIFETIME);
-        for (case, token, zone, second) in [
-            ("expired", &proxy, "east", 1000),
-            ("proxy of another zone", &proxy, "west", 600),
-            ("another zone", &zone.unwrap(), "west", 600),
-            ("user", &user.unwrap(), "east", 600),
-            ("without renewal", &last.unwrap(), "east", 600),
+        let zone = ring
+            .issue(&ZoneClaims::control_plane("east"), at(5), LIFETIME)
+            .unwrap();
+        let user = ring.issue(&UserClaims::admin(), at(5), LIFETIME).unwrap();
+        let last = ring
+            .issue_without_renewal(&proxy_claims(), at(5), LIFETIME)
+            .unwrap();
+        for (second, expiry) in [(600, Some(1500)), (12_999, Some(13_500)), (13_000, None)] {
+            for token in [&proxy, &zone, &user, &last] {
+                for (holder, result) in [
+                    (&proxy, renew_proxy(token, &ring, GRACE, at(second))),
+                    (&zone, renew_zone(token, "east", &ring, GRACE, at(second))),
+                ] {
+                    let expected = if holder == token { expiry } else { None };
+                    assert_eq!(token::expiry(&result.unwrap_or_default()), expected.map(at));
+                }
+            }
+        }
+        let west = zone_ring(&secrets, "west", "ca");
+        assert!(renew_proxy(&proxy, &west, GRACE, at(600)).is_err());
+        assert!(renew_zone(&zone, "west", &ring, GRACE, at(600)).is_err());
+    }
+
+    #[test]
+    fn successor_from_zone_is_valid_only_there_and_ends_with_original() {
+        let key = SigningKey::generate().unwrap();
+        let sidecar = DataplaneClaims {
+            tags: [].into(),
+            ..proxy_claims()
+        };
+        let ingress = ZoneClaims {
+            zone: String::new(),
+            scope: vec!["ingress".to_owned()],
+        };
+        let mesh = "default".to_owned();
+        for (family, issued) in [
+            (
+                TokenFamily::Dataplane { mesh },
+                token::issue(&sidecar, &key, 1, at(5), LIFETIME),
+            ),
+            (
+                TokenFamily::Zone,
+                token::issue(&ingress, &key, 1, at(5), LIFETIME),
+            ),
         ] {
-            assert!(renew(token, zone, &ring, at(second)).is_err(), "{case}");
+            let original = issued.unwrap();
+            let public = [secret(
+                family.public_key(1).unwrap(),
+                &key.public_pem().unwrap(),
+            )];
+            let node = || zone_ring(&public, "east", "ca");
+            let mut token = original.clone();
+            for step in 1..=24 {
+                token = renew_proxy(&token, &node(), Duration::ZERO, at(step * 500)).unwrap();
+            }
+            let now = at(12_600);
+            ProxyToken::verify(&token, "east", &node(), now).unwrap();
+            assert!(ProxyToken::verify(&token, "east", &node(), at(13_000)).is_err());
+            if family != TokenFamily::Zone {
+                let verified = DataplaneToken::verify(&token, &node(), now).unwrap();
+                assert_eq!(verified.claims(), &sidecar);
+                assert_eq!(verified.global_token().unwrap().to_string(), original);
+            }
+
+            let next = renew_proxy(&token, &node(), GRACE, now).unwrap();
+            let (later, _) = next.rsplit_once('.').unwrap();
+            let (_, sealed) = token.rsplit_once('.').unwrap();
+            assert!(
+                ProxyToken::verify(&format!("{later}.{sealed}"), "east", &node(), now).is_err()
+            );
+
+            let list = secret(family.revocations(), &token::id(&original).unwrap());
+            let other_key = SigningKey::generate().unwrap().to_pem().unwrap();
+            let replaced = [secret(family.signing_key(1), &other_key)];
+            for (case, ring) in [
+                ("global", KeyRing::from_resources(&public)),
+                ("another zone", zone_ring(&public, "west", "ca")),
+                ("another CA", zone_ring(&public, "east", "other")),
+                (
+                    "revoked",
+                    zone_ring(&[public[0].clone(), list], "east", "ca"),
+                ),
+                ("key deleted", zone_ring(&[], "east", "ca")),
+                ("key replaced", zone_ring(&replaced, "east", "ca")),
+            ] {
+                assert!(
+                    ProxyToken::verify(&token, "east", &ring, now).is_err(),
+                    "{case}"
+                );
+                assert!(renew_proxy(&token, &ring, GRACE, now).is_err(), "{case}");
+            }
         }
     }
 

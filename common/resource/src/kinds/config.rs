@@ -12,6 +12,8 @@ pub const TRUST_BUNDLE_CONFIG: &str = "torii-authorities";
 pub const VIP_CONFIG_PREFIX: &str = "torii-address-";
 /// Name prefix of the Configs that each tell all zones that one is drained. Its name follows.
 pub const DRAIN_CONFIG_PREFIX: &str = "torii-drain-";
+/// Name of the Config with the value of `--token-grace-period`, in seconds.
+pub const TOKEN_GRACE_PERIOD_CONFIG: &str = "torii-token-grace-period";
 
 /// The `Config` kind.
 #[derive(Clone, Copy, Debug)]

@@ -61,8 +61,6 @@ spec:
             - --cp-address=https://{{ $controlPlaneName }}.{{ $.Release.Namespace }}:5678
             - --ca-cert-file=/var/run/secrets/torii.io/zone/ca.crt
             - --dataplane-token-file=/var/run/secrets/torii.io/token/token
-            # A new pod starts with the token in the Secret, so status must keep showing when that one expires.
-            - --renew-token=false
             - --state-dir=/tmp/state
             - {{ printf "--dataplane=%s" (toJson $resource) | quote }}
             - --readiness-address=$(INSTANCE_IP):9902

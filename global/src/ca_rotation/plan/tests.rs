@@ -109,6 +109,7 @@ fn pending_clients_lists_zones_and_users_that_would_lose_access() {
         mesh: String::new(),
         permissions: Vec::new(),
         expires: now(),
+        no_renewal: false,
         key: None,
         by: String::new(),
         revoked,

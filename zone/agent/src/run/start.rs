@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
-use torii_auth::token::TokenCipher;
+use tokio::time::Instant;
+use tonic::Code;
+
+use torii_auth::token::{self, TokenCipher};
+use torii_runtime::rejection_log::untrusted_message;
 
 use crate::state_dir::StateFile;
 use crate::xds_cache::{SavedConfig, Source};
+use crate::xds_proxy::token_renewal;
 use crate::{
     BootstrapClient, DataplaneError, ProxyRequest, SocketPaths, StateDir, ZoneCredentials,
     fetch_bootstrap, patch_bootstrap,
@@ -13,6 +18,8 @@ use crate::{
 
 /// Time to wait for the zone if there is a saved configuration.
 const ZONE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time between two attempts to renew an expired token.
+const RENEWAL_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The inputs of a start.
 pub(super) struct Start<'a> {
@@ -90,6 +97,34 @@ impl Start<'_> {
             .ok()
     }
 
+    /// Renews a token that may have expired while the host was off. Returns whether the zone did.
+    async fn renew(&self, client: &BootstrapClient<'_>, credentials: &mut ZoneCredentials) -> bool {
+        let node = self.request.node();
+        let is_expired = credentials
+            .token()
+            .and_then(|current| token::expiry(current.expose()))
+            .is_some_and(|expiry| expiry <= torii_runtime::clock::now());
+        let started = Instant::now();
+        let successor = loop {
+            let status =
+                match token_renewal::request_successor(client.zone, credentials, &node).await {
+                    Ok(successor) => break successor,
+                    Err(status) => status,
+                };
+            // A starting zone rejects an expired token before it is ready to renew it.
+            let is_temporary = is_expired && status.code() == Code::Unavailable;
+            if !is_temporary || started.elapsed() + RENEWAL_RETRY_DELAY > client.retry_timeout {
+                return false;
+            }
+            let error = untrusted_message(status.message()).to_string();
+            tracing::warn!(error, "failed to renew the expired token; retrying");
+            tokio::time::sleep(RENEWAL_RETRY_DELAY).await;
+        };
+        credentials.set_successor(successor.expose());
+        token_renewal::save(self.state_dir, credentials.cipher(), successor).await;
+        true
+    }
+
     /// Returns the zone's bootstrap, patched for this agent.
     async fn fetch(
         &self,
@@ -101,7 +136,19 @@ impl Start<'_> {
                 tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
             }
         };
-        let fetched = fetch_bootstrap(client, self.request.clone(), credentials, on_retry).await;
+        let mut fetched =
+            fetch_bootstrap(client, self.request.clone(), credentials, on_retry).await;
+        let is_forbidden = matches!(
+            fetched,
+            Err(DataplaneError::Rejected {
+                status: 403,
+                is_revoked: false,
+                ..
+            })
+        );
+        if is_forbidden && Box::pin(self.renew(client, credentials)).await {
+            fetched = fetch_bootstrap(client, self.request.clone(), credentials, on_retry).await;
+        }
         if matches!(
             fetched,
             Err(DataplaneError::Rejected {

@@ -88,9 +88,10 @@ impl Callers {
             ),
         ];
         let user = |valid_for| json!({"name": "test-user", "groups": [], "validFor": valid_for});
-        let zone = |name, valid_for| json!({"zone": name, "scope": ["cp"], "validFor": valid_for});
+        // A renewable token could still call the method that renews it after its expiry.
+        let zone = |name, valid_for| json!({"noRenewal": true, "zone": name, "scope": ["cp"], "validFor": valid_for});
         let ingress = json!({"zone": ZONE, "scope": ["ingress"], "validFor": "1h"});
-        let proxy = |mesh, name, valid_for| json!({"mesh": mesh, "name": name, "type": "dataplane", "validFor": valid_for});
+        let proxy = |mesh, name, valid_for| json!({"noRenewal": true, "mesh": mesh, "name": name, "type": "dataplane", "validFor": valid_for});
         // Issue the one-second tokens first, so that they expire while the others are being issued.
         for (caller, path, body) in [
             (Caller::ExpiredUser, "user", user("1s")),
