@@ -15,6 +15,7 @@ use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::resources::kuma_zones;
 use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
+use torii_api::tokens::grace_period;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
 use torii_api_types::status::{ControlPlaneRole, SecretPlacement, Status, ZoneKind};
@@ -194,11 +195,13 @@ impl GlobalRouteState {
             })
         });
         let mut credentials: Vec<ExpiringCredential> = zone_tokens.collect();
+        let grace_period = grace_period::load(&self.store.view());
         let now = clock::now();
         credentials.extend(
             zones
                 .iter()
-                .flat_map(|zone| expiry::proxy_tokens(zone, now)),
+                .filter(|zone| zone.reports_proxies())
+                .flat_map(|zone| expiry::proxy_tokens(zone, grace_period, now)),
         );
         credentials.extend(self.ca_expiry());
         credentials.extend(

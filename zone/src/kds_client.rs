@@ -74,6 +74,8 @@ pub(crate) struct KdsClientStatus {
     pub(crate) error: String,
     /// Validity period of the zone's token, if it has one.
     pub(crate) token: Option<Validity>,
+    /// Validity period of the token in the file, if the zone uses a successor.
+    pub(crate) original_token: Option<Validity>,
     /// Resources from the global that were not imported, because they are invalid or a zone
     /// resource has the same name.
     pub(crate) conflicts: BTreeSet<InvalidResource>,
@@ -232,6 +234,8 @@ impl KdsClient {
 
     /// Runs one connection and returns why it ended.
     async fn run_connection(&self, address: &GlobalAddress, limits: &mut SilenceLimits) -> String {
+        // Status shows the expiry even if the global is unreachable. The streams report a bad file.
+        let _ = connect::load_token(self).await;
         let (liveness, trust_bundle) = (Liveness::default(), self.trust_bundle());
         let channel = connect::open_channel(&self.config, &trust_bundle, address, &liveness);
         let channel = match channel.await {

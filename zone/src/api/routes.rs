@@ -15,6 +15,7 @@ use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
+use torii_api::tokens::grace_period;
 use torii_api::{AuthenticatedRequest, Problem, Routes, inspect::proxy_query};
 use torii_api_types::gateway_api::GatewayDeployment;
 use torii_api_types::maintenance::AcceptGlobalResponse;
@@ -157,7 +158,7 @@ impl ZoneRouteState {
             resource: Some(ResourceKey::of::<Zone>("", &self.queries.zone)),
             validity,
             remedy:
-                "it has not been renewed. Generate a new zone token on the global control plane and write it to --token-file"
+                "it has not been renewed. The zone tries again when it reaches the global control plane. If that fails, generate a new zone token there and write it to --token-file"
                     .to_owned(),
         });
         let mut credentials: Vec<ExpiringCredential> = token.into_iter().collect();
@@ -293,7 +294,17 @@ impl StatusSource for ZoneRouteState {
         let view = self.store.view();
         let local_zone = self.in_local_revisions(&zone, processed, view.epoch());
         let mut credentials = self.expiring_credentials(zone.token);
-        credentials.extend(expiry::proxy_tokens(&zone, clock::now()));
+        let grace_period = grace_period::load(&view);
+        credentials.extend(expiry::proxy_tokens(&zone, grace_period, clock::now()));
+        if let Some(original) = self.kds_status.borrow().original_token {
+            let key = ResourceKey::of::<Zone>("", &zone.name);
+            credentials.push(expiry::token_file(
+                key.to_string(),
+                key,
+                original,
+                grace_period,
+            ));
+        }
         let (mut expirations, mut problems) = expiry::report(&credentials, clock::now());
         expirations.extend(mtls_expiry::by_zone(std::slice::from_ref(&zone)));
         problems.extend(problems::template_warnings(&view));

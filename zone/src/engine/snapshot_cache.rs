@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot, watch};
 
 use torii_ads::DesiredConfig;
-use torii_auth::Validity;
+use torii_auth::Principal;
 use torii_index::ProxyId;
 use torii_pipeline::PerProxyRenderer;
 use torii_render::{DataplaneFeatures, TrafficFormat};
@@ -330,12 +330,12 @@ impl SnapshotCache {
         self.lock().entries.get(id).map(CacheEntry::features)
     }
 
-    /// Returns the validity period of the token of a proxy's newest ADS stream.
-    pub(crate) fn token_validity(&self, id: &ProxyId) -> Option<Validity> {
+    /// Returns the principal of a proxy's newest ADS stream.
+    pub(crate) fn principal(&self, id: &ProxyId) -> Option<Principal> {
         let state = self.lock();
         let (stream_id, _) = state.entries.get(id)?.streams.last_key_value()?;
         let stream = state.authorized.get(id)?.get(stream_id)?;
-        stream.proxy.principal().validity()
+        Some(stream.proxy.principal().clone())
     }
 
     /// Takes the inputs for rendering a proxy, or returns `None` if it is not connected.

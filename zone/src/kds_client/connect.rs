@@ -191,6 +191,27 @@ pub(super) async fn read_token(config: &ZoneConfig) -> Result<Option<String>, Co
     }
 }
 
+/// Returns the zone's newest token, and shows its expiry in status and metrics.
+pub(super) async fn load_token(kds: &KdsClient) -> Result<Option<String>, ConnectError> {
+    let Some(original) = read_token(&kds.config).await? else {
+        return Ok(None);
+    };
+    let token = token_renewal::current(kds, &original);
+    let validity = Validity::from_token(&token);
+    if let Some(validity) = &validity {
+        expiry::record_zone_token(&kds.config.name, validity);
+    }
+    kds.update_status(|status| {
+        status.token = validity;
+        status.original_token = if token == original {
+            None
+        } else {
+            Validity::from_token(&original)
+        };
+    });
+    Ok(Some(token))
+}
+
 /// Builds a request with the zone's headers. The token file is read every time, so tokens can
 /// rotate without a restart.
 pub(super) async fn build_request<T>(
@@ -202,13 +223,7 @@ pub(super) async fn build_request<T>(
         kds.store.linearizable().await?;
     }
     let config = &kds.config;
-    let original = read_token(config).await?;
-    let token = original.map(|original| token_renewal::current(kds, &original));
-    let validity = token.as_deref().and_then(Validity::from_token);
-    if let Some(token) = &validity {
-        expiry::record_zone_token(&config.name, token);
-    }
-    kds.update_status(|status| status.token = validity);
+    let token = load_token(kds).await?;
     let mut request = Request::new(message);
     kuma::add_zone_headers(
         request.metadata_mut(),

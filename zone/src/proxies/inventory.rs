@@ -168,7 +168,7 @@ impl ProxyInventory {
             published: self.snapshots.published_revision(id),
             gateway: engine_status.gateways.get(id).cloned().flatten(),
             certificate: self.certificates.describe(id),
-            token: self.snapshots.token_validity(id),
+            principal: self.snapshots.principal(id),
         };
         // Omit revisions, so that the report of an in-sync proxy does not change with every new
         // revision.

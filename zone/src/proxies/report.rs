@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_ads::ProxyStatus;
-use torii_auth::Validity;
+use torii_auth::Principal;
 use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
@@ -32,8 +32,8 @@ pub(crate) struct ExpectedProxy {
     pub(crate) gateway: Option<Arc<ServedGateway>>,
     /// The certificate fields of its report, if it has a certificate.
     pub(crate) certificate: Option<ProxyActivity>,
-    /// Validity period of its token, if it is connected.
-    pub(crate) token: Option<Validity>,
+    /// The principal of its newest stream, if it is connected.
+    pub(crate) principal: Option<Principal>,
 }
 
 /// Builds the report of an expected proxy.
@@ -41,7 +41,13 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
     let proxy_type = proxy_type(id, expected.networking.as_ref());
     let reason = not_serving_reason(&expected, proxy_type);
     let status = expected.status.unwrap_or_default();
-    let token = expected.token.filter(|_| status.connected);
+    let principal = if status.connected {
+        expected.principal.as_ref()
+    } else {
+        None
+    };
+    let token = principal.and_then(Principal::validity);
+    let original_expiry = principal.and_then(Principal::original_expires);
     let networking = expected.networking.unwrap_or_default();
     let inbounds = networking.inbound.into_iter().map(|inbound| inbound.tags);
     let tag_sets: Vec<Tags> = inbounds
@@ -102,6 +108,7 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
             responses_rejected: status.responses.rejected,
             token_from_unix_s: token.map_or(0, |token| token.from.as_second()),
             token_until_unix_s: token.map_or(0, |token| token.until.as_second()),
+            original_token_until_unix_s: original_expiry.map_or(0, |expiry| expiry.as_second()),
             ..expected.certificate.unwrap_or_default()
         }),
         // Filled in by the inventory, which has the previous report.

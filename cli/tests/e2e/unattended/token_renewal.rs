@@ -89,6 +89,7 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
         .unwrap();
     wait_for_change_header(&deployment, "a change reaches the gateway", "renewed").await;
     wait_for_output(&deployment, &["status", "--check"], "proxy token").await;
+    wait_for_output(&deployment, &["status"], "token file").await;
     let revoke = ["tokens", "revoke", &token::id(&original).unwrap()];
     deployment.torii(&revoke, "").await.unwrap();
     wait_for_log(&deployment, "gateway-east", "revoked, so it has stopped", 0).await;

@@ -1,6 +1,8 @@
 //! Tracks the expiry of tokens, CAs and the certificates that meshes and gateways use, so that
 //! status and metrics can warn in advance.
 
+mod tokens;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,9 +21,9 @@ use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_runtime::clock;
 use torii_store::{Store, StoreEvent, View};
 
-use torii_api_types::status::{
-    NextExpiry, ProblemCode, ReportedProblem, ReportedProxy, ReportedZone, Status,
-};
+use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem, Status};
+
+pub use tokens::{proxy_tokens, token_file};
 
 /// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
 /// tokens have one series per zone.
@@ -48,15 +50,16 @@ pub fn clear_zone_token(zone: &str) {
     metrics::gauge!(METRIC, "kind" => kind_name, "zone" => zone.to_owned()).set(f64::NAN);
 }
 
-/// Sets the expiry gauge of the proxies' tokens from a status.
+/// Sets the expiry gauges of the proxies' tokens and of token files from a status.
 pub(crate) fn record_proxy_tokens(status: &Status) {
-    let kind_name = CredentialKind::ProxyToken.as_str();
-    let next = status
-        .expirations
-        .iter()
-        .find(|next| next.kind == kind_name);
-    let seconds = next.map_or(f64::NAN, |next| next.expires_at.as_second() as f64);
-    metrics::gauge!(METRIC, "kind" => kind_name).set(seconds);
+    for kind in [CredentialKind::ProxyToken, CredentialKind::TokenFile] {
+        let next = status
+            .expirations
+            .iter()
+            .find(|next| next.kind == kind.as_str());
+        let seconds = next.map_or(f64::NAN, |next| next.expires_at.as_second() as f64);
+        metrics::gauge!(METRIC, "kind" => kind.as_str()).set(seconds);
+    }
 }
 
 /// Gauge values: the earliest expiry of each credential kind.
@@ -91,6 +94,8 @@ pub enum CredentialKind {
     ZoneToken,
     /// The token of a connected proxy.
     ProxyToken,
+    /// The original of a renewed token. It lets a rebuilt host enroll until its grace period ends.
+    TokenFile,
     /// The control plane CA.
     ControlPlaneCa,
     /// The operator's certificate for the REST port.
@@ -110,6 +115,7 @@ impl CredentialKind {
             Self::CallerToken => "your token",
             Self::ZoneToken => "zone token",
             Self::ProxyToken => "proxy token",
+            Self::TokenFile => "token file",
             Self::ControlPlaneCa => "control plane CA",
             Self::RestCertificate => "REST certificate",
             Self::KumaCertificate => "Kuma certificate",
@@ -198,18 +204,27 @@ impl ExpiringCredential {
             seconds if seconds >= 120 => format!("{} minutes", seconds / 60),
             seconds => format!("{seconds} s"),
         };
-        let kind_name = kind.as_str();
+        let subject = match kind {
+            CredentialKind::CallerToken => kind.as_str().to_owned(),
+            CredentialKind::TokenFile => "the grace period of the token file".to_owned(),
+            _ => format!("the {}", kind.as_str()),
+        };
         let problem = if self.is_premature(now) {
             let reason = format!(
-                "the {kind_name} is not valid before {:.0}, so clients would reject it: use one that is valid now",
+                "{subject} is not valid before {:.0}, so clients would reject it: use one that is valid now",
                 validity.from
             );
             ReportedProblem::error(ProblemCode::CredentialInvalid, reason)
         } else if validity.is_expired(now) {
-            let reason = format!("the {kind_name} expired {time} ago: {remedy}");
-            ReportedProblem::error(ProblemCode::CredentialInvalid, reason)
+            let reason = format!("{subject} expired {time} ago: {remedy}");
+            if *kind == CredentialKind::TokenFile {
+                // Its holder still works, with a successor.
+                ReportedProblem::warning(ProblemCode::CredentialExpiring, reason)
+            } else {
+                ReportedProblem::error(ProblemCode::CredentialInvalid, reason)
+            }
         } else {
-            let reason = format!("the {kind_name} expires in {time}: {remedy}");
+            let reason = format!("{subject} expires in {time}: {remedy}");
             ReportedProblem::warning(ProblemCode::CredentialExpiring, reason)
         };
         match resource {
@@ -242,48 +257,6 @@ pub fn add_caller_token(status: &mut Status, principal: &Principal) {
     let (expirations, problems) = report(caller_token(principal).as_slice(), clock::now());
     status.expirations.splice(..0, expirations);
     status.add_problems(problems);
-}
-
-/// Returns the token of a zone's proxies that expires first, and all that expire soon. Proxies that
-/// share a token are listed once.
-pub fn proxy_tokens(zone: &ReportedZone, now: Timestamp) -> Vec<ExpiringCredential> {
-    let validity_of = |proxy: &ReportedProxy| {
-        let activity = &proxy.activity;
-        let validity = Validity {
-            from: Timestamp::from_second(activity.token_from_unix_s).ok()?,
-            until: Timestamp::from_second(activity.token_until_unix_s).ok()?,
-        };
-        (activity.token_until_unix_s != 0 && zone.reports_proxies()).then_some(validity)
-    };
-    let tokens = || {
-        zone.proxies
-            .iter()
-            .filter_map(|proxy| Some((validity_of(proxy)?, proxy)))
-    };
-    let earliest = tokens().map(|(validity, _)| validity).min();
-    let mut holders = BTreeMap::new();
-    for (validity, proxy) in tokens() {
-        if Some(validity) == earliest || validity.expires_soon(now) {
-            holders.entry(validity).or_insert((proxy, 0)).1 += 1;
-        }
-    }
-    let credential = |(validity, (proxy, count)): (_, (&ReportedProxy, usize))| {
-        let others = match count {
-            1 => String::new(),
-            _ => format!(" and {} more", count - 1),
-        };
-        ExpiringCredential {
-            kind: CredentialKind::ProxyToken,
-            owner: format!("{}{others} in zone {}", proxy.key(), zone.name),
-            resource: Some(proxy.key()),
-            validity,
-            remedy: format!(
-                "it has not been renewed. Write a new token to the token file of this proxy{others} in zone {}, and restart a `kuma-dp`. The log of `torii dp run` says why a renewal fails",
-                zone.name
-            ),
-        }
-    };
-    holders.into_iter().map(credential).collect()
 }
 
 /// Returns the expiry of a control plane CA certificate.
