@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use prost::Message as _;
 use torii_api::resources::system_change::copy;
 use torii_api::tokens::token_records::{self, TokenRecord};
+use torii_api::tokens::zone_revocations;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::maintenance::StagedPart;
 pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
@@ -72,7 +73,9 @@ pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
         .into_iter()
         .chain(zones)
         .chain(vips::lease_keys(view));
-    keys.chain(token_records::record_keys(view)).collect()
+    keys.chain(token_records::record_keys(view))
+        .chain(zone_revocations::copy_keys(view))
+        .collect()
 }
 
 /// Uploads one part of a backup for a restore.

@@ -15,6 +15,7 @@ mod kuma_admin;
 mod liveness;
 mod query;
 mod query_stream;
+mod revocations;
 mod status_stream;
 mod token_renewal;
 mod traffic_stream;
@@ -260,6 +261,7 @@ impl KdsClient {
         let reporting = retry(|| status_stream::run(self, channel.clone(), &liveness));
         let reporting_traffic = retry(|| traffic_stream::run(self, channel.clone()));
         let attesting = retry(|| attestation::run(self, channel.clone()));
+        let saving_revocations = retry(|| Box::pin(revocations::run(self, channel.clone())));
         let serving_queries = async {
             // Do not serve queries until the global has passed the fencing checks.
             self.wait_until_connected().await;
@@ -283,6 +285,7 @@ impl KdsClient {
             never = reporting => match never {},
             never = reporting_traffic => match never {},
             never = attesting => match never {},
+            never = saving_revocations => match never {},
             never = renewing => match never {},
             never = serving_queries => match never {},
         }

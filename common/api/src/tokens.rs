@@ -9,6 +9,7 @@ pub(crate) mod keys;
 pub(crate) mod sign;
 pub mod token_lifecycle;
 pub mod token_records;
+pub mod zone_revocations;
 
 use std::time::Duration;
 

@@ -74,6 +74,7 @@ struct ReplacedKey {
 pub struct KeyRing {
     families: BTreeMap<TokenFamily, Arc<FamilyKeys>>,
     zone_key: Option<ZoneKey>,
+    saved_revocations: Arc<BTreeSet<String>>,
 }
 
 impl KeyRing {
@@ -105,6 +106,12 @@ impl KeyRing {
     /// Makes this the ring of a zone, which renews the tokens of its proxies with `key`.
     pub fn set_zone_key(&mut self, key: ZoneKey) {
         self.zone_key = Some(key);
+    }
+
+    /// Sets the IDs of the proxy tokens that this zone has revoked, as the global control plane has
+    /// saved them. After a restore, the zone's own lists can lack some.
+    pub fn set_saved_revocations(&mut self, ids: BTreeSet<String>) {
+        self.saved_revocations = Arc::new(ids);
     }
 
     /// Returns the key of the zone, or `None` at the global control plane.
@@ -208,6 +215,9 @@ impl KeyRing {
     /// Returns whether a token ID is on the family's revocation list. A zone's own list also applies
     /// to users of the global control plane, so that they can be locked out while it is down.
     pub fn is_revoked(&self, family: &TokenFamily, token_id: &str) -> bool {
+        if !family.is_user() && self.saved_revocations.contains(token_id) {
+            return true;
+        }
         let is_listed = |family| {
             let keys = self.families.get(family);
             keys.is_some_and(|keys| keys.revoked_ids.contains(token_id))

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use serde::Serialize;
+use torii_api::tokens::zone_revocations;
 use torii_api::{AuthenticatedRequest, Problem};
 use torii_api_types::maintenance::{RestoreImpact, RestoreImpactRequest};
 use torii_auth::TokenFamily;
@@ -88,12 +89,13 @@ impl RestorePlan {
 
 /// Returns the resources that a plan lists. As in staging, the last one with a key counts.
 fn listed_by_key(resources: &[Resource]) -> BTreeMap<&ResourceKey, &Resource> {
-    // Of what a restore preserves, only the cluster CA and the VIP leases have registered kinds.
+    // Of what a restore preserves, only these have registered kinds.
     let preserved = ca_resource_keys();
     let listed = resources.iter().filter(|resource| {
         registry::by_name(resource.key.kind.as_str()).is_some()
             && resource.label(label::ORIGIN) != Some("zone")
             && !VipLeases::is_vip_key(&resource.key)
+            && !zone_revocations::is_copy(&resource.key)
             && !preserved.contains(&resource.key)
     });
     listed.map(|resource| (&resource.key, resource)).collect()

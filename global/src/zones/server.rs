@@ -13,7 +13,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_api::authn::authn_layer::require_authentication;
-use torii_api::tokens::grace_period;
+use torii_api::tokens::{grace_period, zone_revocations};
 use torii_auth::token::renewal;
 use torii_kds::driver;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
@@ -29,9 +29,10 @@ use torii_runtime::{RejectionLog, clock};
 use torii_status_proto::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
 use torii_status_proto::status::v1::{
     AttestRequest, AttestResponse, Query, QueryResult, RenewTokenRequest, RenewTokenResponse,
-    ReportAck, ZoneReport,
+    ReportAck, SaveRevocationsRequest, SaveRevocationsResponse, ZoneReport,
 };
 use torii_status_proto::traffic::v1::zone_traffic_server::ZoneTrafficServer;
+use torii_store::Proposal;
 
 use super::authn::{AuthenticatedZone, authorize_kds};
 use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsProtocol};
@@ -222,6 +223,27 @@ impl ZoneStatus for KdsServerState {
         let client = Self::authorize(&request)?;
         attestation::verify_and_place(self, &client, &request.into_inner().token).await?;
         Ok(Response::new(AttestResponse {}))
+    }
+
+    async fn save_revocations(
+        &self,
+        request: Request<SaveRevocationsRequest>,
+    ) -> Result<Response<SaveRevocationsResponse>, Status> {
+        let zone = Self::authorize(&request)?.zone;
+        let change = zone_revocations::add(&self.store.view(), &zone, &request.into_inner().ids)
+            .map_err(|error| Status::resource_exhausted(error.to_string()))?;
+        if let Some(change) = change {
+            let proposal = Proposal {
+                changes: vec![change],
+                by: format!("zone {zone}"),
+                ..Proposal::default()
+            };
+            self.store
+                .propose(proposal)
+                .await
+                .map_err(|error| Status::unavailable(error.to_string()))?;
+        }
+        Ok(Response::new(SaveRevocationsResponse {}))
     }
 
     async fn renew_token(

@@ -110,3 +110,20 @@ async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
     wait_for_output(&deployment, &["status"], "the proxy token expires in").await;
     deployment.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn proxy_stays_revoked_at_zone_that_restarts_from_older_backup() {
+    let deployment = start().await;
+    let gateway = deployment.gateway("east").unwrap();
+    gateway.kill9().await;
+    let backup = fs::read(deployment.layout().data_dir("east").join("own.backup")).unwrap();
+    let revoke = ["tokens", "revoke", "--name", "gateway-east"];
+    deployment.torii_in("east", &revoke, "").await.unwrap();
+    wait_for_log(&deployment, "east", "saved the zone's revocations", 0).await;
+
+    restore_zone(&deployment, &backup).await;
+    gateway.start().await.unwrap();
+    wait_for_log(&deployment, "gateway-east", "is revoked", 0).await;
+    deployment.stop().await;
+}

@@ -16,6 +16,7 @@ use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Kind as _, Resource};
 use torii_store::{Store, StoreEvent, View, Watch};
 
+use super::zone_revocations;
 use changes::KeyChanges;
 
 /// The token keys in a store. Clones are cheap and share one cache.
@@ -68,6 +69,17 @@ impl TokenKeys {
         Arc::clone(&loaded.ring)
     }
 
+    /// Returns whether a store event can change a key or what is revoked.
+    pub fn is_affected_by(event: &StoreEvent) -> bool {
+        match event {
+            StoreEvent::Batch(batch) => batch.changes.iter().any(|change| {
+                TokenFamily::from_resource_key(&change.key).is_some()
+                    || zone_revocations::is_copy(&change.key)
+            }),
+            StoreEvent::Snapshot(_) => true,
+        }
+    }
+
     /// Returns a notifier for key changes.
     pub(crate) fn changes(&self) -> KeyChanges {
         let changes = self.0.changes.lock();
@@ -103,6 +115,15 @@ impl LoadedKeys {
                         .iter()
                         .map(|change| TokenFamily::from_resource_key(&change.key));
                     changed.extend(families.flatten().map(|(family, _)| family));
+                    if let Some(key) = self.ring.zone_key()
+                        && batch
+                            .changes
+                            .iter()
+                            .any(|change| zone_revocations::is_copy(&change.key))
+                    {
+                        let ids = zone_revocations::saved(&self.store.view(), key.zone());
+                        Arc::make_mut(&mut self.ring).set_saved_revocations(ids);
+                    }
                 }
                 StoreEvent::Snapshot(view) => {
                     self.ring = Arc::new(load_ring(&view, self.ring.zone_key()));
@@ -131,6 +152,7 @@ fn load_ring(view: &View, zone_key: Option<&ZoneKey>) -> KeyRing {
     let mut ring = KeyRing::from_resources(secrets.map(|resource| &**resource));
     if let Some(key) = zone_key {
         ring.set_zone_key(key.clone());
+        ring.set_saved_revocations(zone_revocations::saved(view, key.zone()));
     }
     log_invalid_keys(&ring);
     ring

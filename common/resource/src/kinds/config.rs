@@ -14,6 +14,8 @@ pub const VIP_CONFIG_PREFIX: &str = "torii-address-";
 pub const DRAIN_CONFIG_PREFIX: &str = "torii-drain-";
 /// Name of the Config with the value of `--token-grace-period`, in seconds.
 pub const TOKEN_GRACE_PERIOD_CONFIG: &str = "torii-token-grace-period";
+/// Name prefix of the Configs that each list the tokens that one zone has revoked. Its name follows.
+pub const ZONE_REVOCATIONS_CONFIG_PREFIX: &str = "torii-revoked-in-";
 
 /// The `Config` kind.
 #[derive(Clone, Copy, Debug)]

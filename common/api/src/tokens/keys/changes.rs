@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use torii_auth::TokenFamily;
-use torii_store::{Store, StoreEvent, Watch};
+use torii_store::{Store, Watch};
+
+use super::TokenKeys;
 
 /// Signals when a key or revocation list changes. One store watch serves all subscribers.
 #[derive(Clone, Debug)]
@@ -35,15 +36,10 @@ async fn watch_keys(mut events: Watch, sender: watch::Sender<()>) {
             event = events.next() => event,
             () = sender.closed() => return,
         };
-        let keys_changed = match event {
-            Some(StoreEvent::Batch(batch)) => batch
-                .changes
-                .iter()
-                .any(|change| TokenFamily::from_resource_key(&change.key).is_some()),
-            Some(StoreEvent::Snapshot(_)) => true,
-            None => return,
+        let Some(event) = event else {
+            return;
         };
-        if keys_changed {
+        if TokenKeys::is_affected_by(&event) {
             sender.send_replace(());
         }
     }
