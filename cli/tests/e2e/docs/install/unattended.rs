@@ -4,7 +4,7 @@
 //! | Variable | Default | Meaning |
 //! | --- | --- | --- |
 //! | `TORII_UNATTENDED_LIFETIME` | 60 | Seconds for which tokens and workload certificates are valid |
-//! | `TORII_UNATTENDED_LIFETIMES` | 12 | Least duration of the run, in lifetimes |
+//! | `TORII_UNATTENDED_LIFETIMES` | 12 | Lifetimes without the global control plane. The gateway is off for a quarter of them. |
 //! | `TORII_UNATTENDED_RELOADS` | 20 | Number of reloads |
 
 use std::convert::Infallible;
@@ -12,9 +12,9 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use torii_local::wait_until;
+use torii_local::{LocalError, wait_until};
 use torii_testing::Client;
 
 use super::{SINGLE_NODE_HEADING, SimulatedHosts, VM_GUIDE};
@@ -130,6 +130,11 @@ impl Site {
     async fn reboot_proxy(&self, host: &str) {
         self.traffic.lock().unwrap().is_down = true;
         self.power("off", &[host]).await;
+        self.start_proxy(host).await.unwrap();
+    }
+
+    /// Powers on the host of a proxy, and waits until requests succeed again.
+    async fn start_proxy(&self, host: &str) -> Result<(), LocalError> {
         self.power("on", &[host]).await;
         if host == "west-orders" {
             self.hosts.run(host, APPLICATION).await;
@@ -141,10 +146,36 @@ impl Site {
             }
             Ok(())
         };
-        wait_until("requests succeed after the reboot", DEADLINE, succeeds)
-            .await
-            .unwrap();
+        wait_until("requests succeed after the reboot", DEADLINE, succeeds).await?;
         self.traffic.lock().unwrap().is_down = false;
+        Ok(())
+    }
+
+    /// Keeps the global control plane off for `outage`, and the gateway for a quarter of it. Returns
+    /// what does not recover by itself.
+    async fn lose_global(&self, outage: Duration) -> Vec<LocalError> {
+        let mut manual_steps = Vec::new();
+        self.begin("the outage of the global control plane");
+        self.power("off", &GLOBALS).await;
+        tokio::time::sleep(outage / 2).await;
+        self.traffic.lock().unwrap().is_down = true;
+        self.power("off", &["east-gateway"]).await;
+        tokio::time::sleep(outage / 4).await;
+        manual_steps.extend(self.start_proxy("east-gateway").await.err());
+        tokio::time::sleep(outage / 4).await;
+
+        self.begin("the return of the global control plane");
+        self.power("on", &GLOBALS).await;
+        let recovery = wait_until("all zones and proxies are back", DEADLINE, || async {
+            let check = "torii status --check 2>&1 && echo exit=0 || true";
+            let output = self.hosts.run("workstation", check).await;
+            output.contains("exit=0").then_some(()).ok_or(output)
+        });
+        manual_steps.extend(recovery.await.err());
+        if manual_steps.is_empty() {
+            self.settle().await;
+        }
+        manual_steps
     }
 
     /// Repeats a command on the workstation until it succeeds.
@@ -204,7 +235,7 @@ impl Site {
             self.power("on", &[host]).await;
             self.settle().await;
         }
-        let control_planes = [GLOBALS, ZONES].concat();
+        let control_planes = [GLOBALS.as_slice(), &ZONES].concat();
         for host in PROXIES {
             self.begin(&format!("reboot of {host}"));
             self.reboot_proxy(host).await;
@@ -246,7 +277,8 @@ async fn site_fails_no_request() {
             heading != SINGLE_NODE_HEADING
         })
         .await;
-    let end = Instant::now() + Duration::from_secs(lifetime.into()) * setting("LIFETIMES", 12);
+    // Tokens are backdated by 5 s, which their successors keep as part of the lifetime.
+    let outage = Duration::from_secs(u64::from(lifetime) + 5) * setting("LIFETIMES", 12);
     hosts
         .run_guide("docs/install/zone-nodes.md", |_| true)
         .await;
@@ -262,22 +294,22 @@ async fn site_fails_no_request() {
     };
     let run = async {
         site.endure().await;
-        site.begin("the remaining lifetimes");
-        tokio::time::sleep_until(end.into()).await;
-        site.settle().await;
+        site.lose_global(outage).await
     };
-    tokio::select! {
-        () = Box::pin(run) => {}
+    let manual_steps = tokio::select! {
+        steps = Box::pin(run) => steps,
         never = site.send_requests() => match never {},
-    }
+    };
     let traffic = site.traffic.lock().unwrap();
     let results = serde_json::json!({
         "requests": traffic.succeeded,
         "failed_requests": traffic.failed.len(),
+        "manual_steps": manual_steps.len(),
         "refused_during_reload": traffic.refused_during_reload,
     });
     fs::create_dir_all(file.parent().unwrap()).unwrap();
     fs::write(file, format!("{results:#}")).unwrap();
+    assert!(manual_steps.is_empty(), "{manual_steps:#?}");
     assert!(
         traffic.succeeded > 0 && traffic.failed.is_empty(),
         "{traffic:#?}"
