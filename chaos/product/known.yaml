@@ -83,16 +83,6 @@ X27:
     options: [mesh]
     steps: [enable health, set-backend shop admin stock, apply, check, drain west]
 
-P39:
-  summary: A restore takes back signing keys and mesh CAs.
-  symptoms:
-    - {checks: [change-not-served, no-recovery, request-failed, never-served], when: [restore, rotate-signing-key dataplane | rotate mesh-ca]}
-  consequences:
-    - {checks: [false-red, gateway-closed, process-exited], when: [restore, rotate-signing-key dataplane]}
-  history:
-    options: [separate-parts]
-    steps: [back-up, rotate-signing-key dataplane, restore, check]
-
 P41:
   summary: Certificates that a zone issued while its clock was ahead are not replaced.
   symptoms:

@@ -3,6 +3,7 @@
 //! The client uploads the backup in parts, each of which is a valid backup itself, and then commits
 //! them to replace the whole state.
 
+mod credentials;
 mod plan;
 
 use std::collections::BTreeSet;
@@ -16,7 +17,7 @@ use jiff::Timestamp;
 use prost::Message as _;
 use torii_api::resources::system_change::copy;
 use torii_api::tokens::token_records::{self, TokenRecord};
-use torii_api::tokens::zone_revocations;
+use torii_api::tokens::{grace_period, zone_revocations};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::maintenance::StagedPart;
 pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
@@ -37,8 +38,8 @@ pub use self::plan::{PlannedChange, RestorePlan};
 use crate::reconcilers::vips;
 use crate::{ca_rotation, zones};
 
-/// Returns a new admin token for use after the restore, or `None` if the current token will remain
-/// valid.
+/// Returns a new admin token for use after a restore that takes the backup's signing keys, or `None`
+/// if the current token will remain valid.
 ///
 /// The token is signed with a key from the backup, so it grants nothing that the holder of the
 /// backup does not already have.
@@ -66,15 +67,18 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
-/// mesh placements, the VIP leases and the token records.
+/// mesh placements, the VIP leases, the token records, the zones' revocations and a grace period
+/// that is set.
 pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
     let zones = zones::zone_type_keys(view).chain(zones::placement_keys(view));
     let keys = ca_rotation::ca_resource_keys()
         .into_iter()
         .chain(zones)
         .chain(vips::lease_keys(view));
+    let period = view.get(&grace_period::key());
     keys.chain(token_records::record_keys(view))
         .chain(zone_revocations::copy_keys(view))
+        .chain(period.map(|config| config.key.clone()))
         .collect()
 }
 
@@ -198,8 +202,14 @@ async fn restore_to_completion(
     store: &Store,
     restore: Restore,
     token: Option<TokenRecord>,
+    keys_from_backup: bool,
 ) -> Result<Committed, StoreError> {
-    let task = tokio::spawn(restore_and_reapply(store.clone(), restore, token));
+    let task = tokio::spawn(restore_and_reapply(
+        store.clone(),
+        restore,
+        token,
+        keys_from_backup,
+    ));
     let result = task.await;
     result.unwrap_or_else(|error| Err(StoreError::Unknown(error.to_string())))
 }
@@ -208,9 +218,14 @@ async fn restore_and_reapply(
     store: Store,
     restore: Restore,
     token: Option<TokenRecord>,
+    keys_from_backup: bool,
 ) -> Result<Committed, StoreError> {
     let before = store.linearizable().await?;
-    let keep = preserved_keys(&before);
+    let mut keep = preserved_keys(&before);
+    if !keys_from_backup {
+        let backup: View = before.staged().map(Arc::as_ref).cloned().collect();
+        keep.extend(credentials::credential_keys(&before, &backup));
+    }
     let by = restore.by.clone();
     let restored = store.restore(Restore { keep, ..restore }).await;
     if !matches!(restored, Ok(_) | Err(StoreError::Unknown(_))) {
@@ -289,6 +304,7 @@ async fn commit(
         revision,
         epoch,
         token,
+        keys_from_backup,
     } = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(error.to_string()))?;
     let store = &request.api.store;
@@ -304,187 +320,12 @@ async fn commit(
         by: request.identity.to_string(),
         ..token
     });
-    let Committed { revision, .. } = restore_to_completion(store, restore, token).await?;
+    let Committed { revision, .. } =
+        restore_to_completion(store, restore, token, keys_from_backup).await?;
     let epoch = store.view().epoch();
     tracing::warn!(%revision, epoch, by = %request.identity, "restored state from backup");
     Ok(axum::Json(RestoreResponse { revision, epoch }).into_response())
 }
 
 #[cfg(test)]
-mod tests {
-    use torii_api::resources::system_change::create_secret;
-    use torii_auth::keys::SigningKey;
-    use torii_store::StoreConfig;
-    use torii_store::backup::Header;
-
-    use torii_resource::Revision;
-
-    use super::*;
-
-    fn secret(key: &ResourceKey, text: &str) -> Resource {
-        let data = Some(text.as_bytes().to_vec());
-        Resource {
-            key: key.clone(),
-            ..Resource::new::<GlobalSecret>("", "", &proto::Secret { data })
-        }
-    }
-
-    fn backup(key: Option<&SigningKey>) -> Backup {
-        let resources =
-            key.map(|key| secret(&TokenFamily::User.signing_key(1), &key.to_pem().unwrap()));
-        Backup {
-            header: Header {
-                revision: Revision(1),
-                epoch: 1,
-                time: Timestamp::UNIX_EPOCH,
-                resources: 1,
-                encrypted: false,
-            },
-            resources: resources.into_iter().collect(),
-        }
-    }
-
-    #[test]
-    fn token_from_other_cluster_is_replaced_by_one_valid_after_restore() {
-        let now = Timestamp::from_second(1_800_000_000).unwrap();
-        let backup = backup(Some(&SigningKey::generate().unwrap()));
-        let token =
-            admin_token_after_restore(&backup, Some("token-from-another-cluster"), now).unwrap();
-        let keys = KeyRing::from_resources(&backup.resources);
-        let claims = verify_user(token.as_ref().unwrap(), &keys, now).unwrap();
-        assert_eq!(claims, UserClaims::admin());
-        assert_eq!(
-            admin_token_after_restore(&backup, token.as_deref(), now).unwrap(),
-            None
-        );
-    }
-
-    #[test]
-    fn backup_without_signing_key_is_rejected_before_restore() {
-        assert!(admin_token_after_restore(&backup(None), None, Timestamp::UNIX_EPOCH).is_err());
-    }
-
-    #[tokio::test]
-    async fn restore_keeps_later_revocations() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-        let store = store.unwrap();
-        let mesh = TokenFamily::Dataplane {
-            mesh: "default".to_owned(),
-        };
-        let lists = [TokenFamily::User, mesh, TokenFamily::Zone].map(|family| family.revocations());
-        let changes = [(&lists[0], "then,since"), (&lists[1], "proxy")];
-        let changes = changes.map(|(list, ids)| create_secret(list.clone(), ids));
-        let proposal = Proposal {
-            changes: changes.into(),
-            ..Proposal::default()
-        };
-        store.propose(proposal).await.unwrap();
-
-        let view = store.view();
-        let revoked = |first, part| {
-            let keys = KeyRing::from_resources(&prepare_part(first, part, &view));
-            let user = ["then", "since", "other"].map(|id| keys.is_revoked(&TokenFamily::User, id));
-            let mesh = TokenFamily::Dataplane {
-                mesh: "default".to_owned(),
-            };
-            (user, keys.is_revoked(&mesh, "proxy"))
-        };
-        let restored = || {
-            vec![
-                secret(&lists[0], "then, other\n"),
-                secret(&lists[2], "zone"),
-            ]
-        };
-        assert_eq!(revoked(true, restored()), ([true; 3], true));
-        assert_eq!(revoked(false, restored()), ([true; 3], false));
-        assert_eq!(revoked(true, Vec::new()), ([true, true, false], true));
-        assert_eq!(revoked(false, Vec::new()), ([false; 3], false));
-        store.shutdown().await;
-    }
-
-    /// A request may be canceled or time out.
-    #[tokio::test]
-    async fn restore_completes_after_request_is_canceled() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-        let store = store.unwrap();
-        let list = TokenFamily::User.revocations();
-        store.stage(1, 0, Vec::new()).await.unwrap();
-        let proposal = Proposal {
-            changes: vec![create_secret(list.clone(), "since")],
-            ..Proposal::default()
-        };
-        store.propose(proposal).await.unwrap();
-        let mut events = store.watch(store.view().revision());
-        tokio::select! {
-            biased;
-            event = events.next() => assert!(event.is_some(), "the restore should be committed"),
-            _ = restore_to_completion(&store, restore_request(), None) => unreachable!("the restore finished before it could be canceled"),
-        }
-        let completed = async {
-            while store.view().get(&list).is_none() {
-                events.next().await.unwrap();
-            }
-        };
-        let completed = tokio::time::timeout(Duration::from_secs(30), completed).await;
-        completed.expect("the revocation should be reapplied");
-        store.shutdown().await;
-    }
-
-    fn restore_request() -> Restore {
-        Restore {
-            id: 1,
-            parts: 1,
-            revision: Revision(1),
-            epoch: 1,
-            keep: Vec::new(),
-            by: "user ann".to_owned(),
-        }
-    }
-
-    #[tokio::test]
-    async fn revocations_and_token_records_made_during_upload_are_kept() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-        let store = store.unwrap();
-        let family = TokenFamily::User;
-        let list = family.revocations();
-        let backup = vec![secret(&list, "then")];
-        store.stage(1, 0, backup).await.unwrap();
-
-        let record = |id: &str| TokenRecord {
-            id: id.to_owned(),
-            kind: "user".to_owned(),
-            name: "ann".to_owned(),
-            expires: Timestamp::MAX,
-            ..TokenRecord::default()
-        };
-        let proposal = Proposal {
-            changes: vec![
-                create_secret(list, "since"),
-                token_records::to_change(&record("since")),
-            ],
-            ..Proposal::default()
-        };
-        store.propose(proposal).await.unwrap();
-        let next = Some(record("next"));
-        restore_to_completion(&store, restore_request(), next)
-            .await
-            .unwrap();
-
-        let view = store.view();
-        let added = view.audit().records().next_back().unwrap();
-        assert_eq!(added.by, "user ann", "{added:?}");
-        let secrets = view.list(GlobalSecret::DESCRIPTOR.name);
-        let keys = KeyRing::from_resources(secrets.map(Arc::as_ref));
-        for id in ["then", "since"] {
-            assert!(keys.is_revoked(&family, id), "{id}");
-        }
-        let records = token_records::unexpired_tokens(&view, &keys, Timestamp::UNIX_EPOCH);
-        let records: Vec<_> = records.iter().map(|token| &*token.id).collect();
-        let message = "valid tokens must stay listed so that they can be revoked";
-        assert_eq!(records, ["next", "since"], "{message}");
-        store.shutdown().await;
-    }
-}
+mod tests;

@@ -22,6 +22,7 @@ pub struct StoreKeyList {
 
 /// Request that commits a restore after all parts have been uploaded.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct RestoreCommitRequest {
     /// Number of parts.
     pub parts: u32,
@@ -33,6 +34,10 @@ pub struct RestoreCommitRequest {
     /// it allows that token to be revoked by user name, like any other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenRecord>,
+    /// Whether to take the signing keys and mesh CAs from a backup of this cluster. Those of another
+    /// cluster's backup are always taken.
+    #[serde(default)]
+    pub keys_from_backup: bool,
 }
 
 /// Request for the zones and proxies that a restore would affect.

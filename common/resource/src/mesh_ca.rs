@@ -146,6 +146,11 @@ pub fn referenced_secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> 
         .collect()
 }
 
+/// Returns the Secret that holds the successor of a CA's Secret during a rotation (decision 040).
+pub fn next_secret(current: &ResourceKey) -> ResourceKey {
+    ResourceKey::of::<Secret>(&current.mesh, &format!("{}.next", current.name))
+}
+
 /// Parses a certificate validity, which must be positive and at most [`MAX_VALIDITY`].
 fn parse_validity(text: &str) -> Option<Duration> {
     parse_simple_duration(text).filter(|duration| !duration.is_zero() && *duration <= MAX_VALIDITY)

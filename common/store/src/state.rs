@@ -218,6 +218,14 @@ impl View {
             .take_while(move |resource| resource.key.kind == kind && resource.key.mesh == mesh)
     }
 
+    /// Returns the resources of the backup that is staged for a restore, if there is one.
+    pub fn staged(&self) -> impl Iterator<Item = &Arc<Resource>> {
+        self.0
+            .staged
+            .iter()
+            .flat_map(|staged| staged.resources.values())
+    }
+
     /// Returns all resources, ordered by key.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Resource>> {
         self.0.resources.iter()

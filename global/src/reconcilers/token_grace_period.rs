@@ -1,4 +1,4 @@
-//! Stores the leader's `--token-grace-period`, also after a restore.
+//! Stores the leader's `--token-grace-period`.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use serde::Serialize;
-use torii_api::tokens::zone_revocations;
+use torii_api::tokens::{grace_period, zone_revocations};
 use torii_api::{AuthenticatedRequest, Problem};
 use torii_api_types::maintenance::{RestoreImpact, RestoreImpactRequest};
 use torii_auth::TokenFamily;
@@ -19,6 +19,7 @@ use torii_resource::{Resource, ResourceKey, registry};
 use torii_store::Outcome;
 use torii_vip::VipLeases;
 
+use super::credentials::credential_keys;
 use super::merge_current;
 use crate::ca_rotation::ca_resource_keys;
 use crate::cluster::cluster_id_among;
@@ -37,8 +38,13 @@ pub struct RestorePlan {
     /// The changed resources, ordered by key. Omits the control plane's internal records, and the
     /// resources of zones, which the zones send again.
     pub changes: Vec<PlannedChange>,
-    /// The secrets with the zone and dataplane token signing keys that the backup lacks.
+    /// The secrets with the zone and dataplane token signing keys that the restore removes.
     pub removed_keys: Vec<ResourceKey>,
+    /// Whether the current signing keys and mesh CAs stay.
+    pub keeps_keys: bool,
+    /// The signing keys and mesh CAs that have changed since a backup of this cluster. Includes a
+    /// Mesh that has switched to another CA.
+    pub differing_keys: Vec<ResourceKey>,
 }
 
 /// The change to one resource.
@@ -51,37 +57,57 @@ pub struct PlannedChange {
 }
 
 impl RestorePlan {
-    /// Compares all `current` resources with those of a `backup`.
-    pub fn new(current: &[Resource], backup: &[Resource]) -> Self {
+    /// Compares all `current` resources with those of a `backup`. For `keys_from_backup`, see
+    /// [`RestoreCommitRequest`](super::RestoreCommitRequest).
+    pub fn new(current: &[Resource], backup: &[Resource], keys_from_backup: bool) -> Self {
         let restored = merge_current(true, backup.to_vec(), &Vec::from_iter(current));
         let (before, after) = (listed_by_key(current), listed_by_key(&restored));
         let keys: BTreeSet<&ResourceKey> = before.keys().chain(after.keys()).copied().collect();
-        let changes = keys.into_iter().filter_map(|key| {
-            let outcome = match (before.get(key), after.get(key)) {
-                (None, _) => Outcome::Created,
-                (_, None) => Outcome::Deleted,
-                (Some(old), Some(new)) if old.labels == new.labels && old.spec == new.spec => {
-                    return None;
-                }
-                _ => Outcome::Updated,
-            };
-            Some(PlannedChange {
-                resource: key.clone(),
-                outcome: outcome.as_str(),
+        let mut changes: Vec<_> = keys
+            .into_iter()
+            .filter_map(|key| {
+                let outcome = match (before.get(key), after.get(key)) {
+                    (None, _) => Outcome::Created,
+                    (_, None) => Outcome::Deleted,
+                    (Some(old), Some(new)) if old.labels == new.labels && old.spec == new.spec => {
+                        return None;
+                    }
+                    _ => Outcome::Updated,
+                };
+                Some(PlannedChange {
+                    resource: key.clone(),
+                    outcome: outcome.as_str(),
+                })
             })
-        });
+            .collect();
+        let mut credentials = credential_keys(
+            &current.iter().cloned().collect(),
+            &backup.iter().cloned().collect(),
+        );
+        let differing_keys = changes
+            .iter()
+            .map(|change| change.resource.clone())
+            .filter(|key| credentials.contains(key))
+            .collect();
+        if keys_from_backup {
+            credentials.clear();
+        }
+        changes.retain(|change| !credentials.contains(&change.resource));
         // An import renames a key without invalidating its tokens, so names are not compared.
         let kept: BTreeSet<_> = backup.iter().filter_map(signing_key).collect();
         let removed = current
             .iter()
+            .filter(|secret| !credentials.contains(&secret.key))
             .filter(|secret| signing_key(secret).is_some_and(|key| !kept.contains(&key)));
         let [cluster_id, backup_cluster_id] =
             [current, backup].map(|resources| cluster_id_among(resources).unwrap_or_default());
         Self {
+            keeps_keys: !keys_from_backup && cluster_id == backup_cluster_id,
+            differing_keys,
             other_cluster: cluster_id != backup_cluster_id,
             cluster_id,
             backup_cluster_id,
-            changes: changes.collect(),
+            changes,
             removed_keys: removed.map(|secret| secret.key.clone()).collect(),
         }
     }
@@ -96,6 +122,7 @@ fn listed_by_key(resources: &[Resource]) -> BTreeMap<&ResourceKey, &Resource> {
             && resource.label(label::ORIGIN) != Some("zone")
             && !VipLeases::is_vip_key(&resource.key)
             && !zone_revocations::is_copy(&resource.key)
+            && resource.key != grace_period::key()
             && !preserved.contains(&resource.key)
     });
     listed.map(|resource| (&resource.key, resource)).collect()
@@ -192,7 +219,7 @@ mod tests {
             resource("Mesh", "removed", ""),
             resource("Mesh", "same", ""),
         ];
-        let plan = RestorePlan::new(&current, &backup);
+        let plan = RestorePlan::new(&current, &backup, true);
         let changes = plan.changes.iter();
         let changes: Vec<_> = changes
             .map(|change| (&*change.resource.name, change.outcome))

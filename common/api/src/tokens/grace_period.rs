@@ -9,9 +9,14 @@ use torii_resource::kinds::{Config, TOKEN_GRACE_PERIOD_CONFIG};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::View;
 
+/// Returns the key of the Config, which exists only if an operator has set the period.
+pub fn key() -> ResourceKey {
+    ResourceKey::of::<Config>("", TOKEN_GRACE_PERIOD_CONFIG)
+}
+
 /// Returns the operator's value or the default. An unreadable value counts as zero.
 pub fn load(view: &View) -> Duration {
-    let Some(stored) = view.get(&ResourceKey::of::<Config>("", TOKEN_GRACE_PERIOD_CONFIG)) else {
+    let Some(stored) = view.get(&key()) else {
         return DEFAULT_GRACE_PERIOD;
     };
     let spec = stored.decode::<Config>().unwrap_or_default();

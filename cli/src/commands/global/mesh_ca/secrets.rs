@@ -56,12 +56,9 @@ impl CaSecrets {
                 if certificates != key =>
             {
                 let current = [certificates, key];
-                let next = |key: &ResourceKey| {
-                    ResourceKey::of::<Secret>(mesh, &format!("{}.next", key.name))
-                };
                 Ok(Self {
                     builtin: ca.builtin,
-                    next: current.each_ref().map(next),
+                    next: current.each_ref().map(mesh_ca::next_secret),
                     current,
                 })
             }

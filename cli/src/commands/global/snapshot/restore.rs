@@ -52,6 +52,11 @@ pub(super) struct Restore {
     #[arg(long)]
     allow_other_cluster: bool,
 
+    /// Take the signing keys and mesh CAs from the backup instead of keeping the current ones. Newer
+    /// tokens and certificates stop working, and retired keys are trusted again
+    #[arg(long)]
+    keys_from_backup: bool,
+
     /// New file for the current state, encrypted with --key-file if that is set [default:
     /// before-restore-TIME.backup beside the backup]
     #[arg(long, value_name = "FILE")]
@@ -87,14 +92,6 @@ impl Restore {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let backup = read_backup(&self.file, self.key_file.as_deref())?;
         let client = connect(&self.connection, terminal)?;
-        let current_token = client.token().map(RedactedString::expose);
-        let token = admin_token_after_restore(&backup, current_token, Timestamp::now()).map_err(|error| {
-            let file = self.file.display();
-            Failure::Other(format!(
-                "{file}: restoring this backup would lock out all users: {error}; restore a different backup"
-            ))
-        })?;
-        let token = token.as_deref().map(RedactedString::new);
 
         let mut progress = Progress::new(terminal);
         progress.step("comparing the backup with the current state");
@@ -102,7 +99,12 @@ impl Restore {
         let current = current.map_err(|error| {
             Failure::Other(format!("failed to download the current state: {error}"))
         })?;
-        let plan = RestorePlan::new(&current.resources, &backup.resources);
+        let plan = RestorePlan::new(&current.resources, &backup.resources, self.keys_from_backup);
+        let token = if plan.keeps_keys {
+            None
+        } else {
+            self.token_after_restore(&backup, &client)?
+        };
         let removed_keys = plan.removed_keys.clone();
         let impact = client
             .restore_impact(&RestoreImpactRequest { removed_keys })
@@ -141,6 +143,7 @@ impl Restore {
             parts,
             revision,
             epoch,
+            keys_from_backup: self.keys_from_backup,
             token: token
                 .as_ref()
                 .and_then(|token| TokenRecord::for_admin_token(token.expose(), "")),
@@ -158,6 +161,22 @@ impl Restore {
         report.restored = Some(restored);
         self.print(&report, &text)?;
         Ok(Exit::Success)
+    }
+
+    /// Returns a new admin token if the backup's signing keys reject that of `client`.
+    fn token_after_restore(
+        &self,
+        backup: &Backup,
+        client: &RestClient,
+    ) -> Result<Option<RedactedString>, Failure> {
+        let current = client.token().map(RedactedString::expose);
+        let token = admin_token_after_restore(backup, current, Timestamp::now()).map_err(|error| {
+            let file = self.file.display();
+            Failure::Other(format!(
+                "{file}: restoring this backup would lock out all users: {error}; restore a different backup"
+            ))
+        })?;
+        Ok(token.as_deref().map(RedactedString::new))
     }
 
     fn print(&self, report: &Report, text: &str) -> Result<(), Failure> {
@@ -233,6 +252,9 @@ impl Restore {
         let options = files.chain(context).chain(addresses);
         words.extend(options.map(|(flag, value)| format!("--{flag} {}", shell_word(value))));
         words.extend(other_cluster.then(|| "--allow-other-cluster".to_owned()));
+        if self.keys_from_backup {
+            words.push("--keys-from-backup".to_owned());
+        }
         format!("torii global snapshot restore {} --yes", words.join(" "))
     }
 
@@ -279,6 +301,22 @@ impl Report {
             warnings.push(format!(
                 "these zones are connected, so the restore needs --allow-other-cluster: {}",
                 impact.connected_zones.join(", ")
+            ));
+        }
+        if !plan.differing_keys.is_empty() {
+            let effect = if plan.keeps_keys {
+                "they stay as they are, unless you pass --keys-from-backup"
+            } else {
+                "retired keys are trusted again, and mTLS fails until every zone has a restored CA"
+            };
+            let keys: Vec<_> = plan
+                .differing_keys
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            warnings.push(format!(
+                "signing keys or mesh CAs have changed since the backup; {effect}: {}",
+                keys.join(", ")
             ));
         }
         if !impact.rejected.is_empty() {
