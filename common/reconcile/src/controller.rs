@@ -190,5 +190,8 @@ async fn wait_until(time: Option<Timestamp>) {
     };
     let remaining = time.duration_since(clock::now());
     // A negative duration means that the time has already passed.
-    tokio::time::sleep(Duration::try_from(remaining).unwrap_or_default()).await;
+    tokio::select! {
+        () = tokio::time::sleep(Duration::try_from(remaining).unwrap_or_default()) => {}
+        () = clock::wait_for_step() => {}
+    }
 }

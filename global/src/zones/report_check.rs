@@ -13,8 +13,7 @@ const MAX_TOTAL_MIB: usize = 32;
 const MEMORY_PER_BYTE: usize = 8;
 /// The least size of a value in a JSON status, in encoded bytes.
 const MIN_JSON_VALUE_BYTES: usize = 10;
-/// How far a zone's clock may be ahead, in milliseconds. A proxy keeps its connection time after a
-/// clock is corrected, so an error such as a wrong time zone must be within this limit.
+/// How far in the future a proxy's connection time may be, in milliseconds.
 const MAX_CLOCK_SKEW_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The sizes of entries that partial reports add up, in bytes.
@@ -154,18 +153,21 @@ fn continue_or_restart<'a>(
 
 /// Returns the problem of an impossible entry, and removes its revisions and times.
 fn check_proxy(proxy: &mut ProxyReport, latest: Option<u64>, now_unix_ms: u64) -> Option<Problem> {
-    let time = proxy
-        .connected_since_unix_ms
-        .max(proxy.disconnected_since_unix_ms);
+    // A proxy keeps these times after a clock is corrected, so they say nothing about its state.
+    for time in [
+        &mut proxy.connected_since_unix_ms,
+        &mut proxy.disconnected_since_unix_ms,
+    ] {
+        if *time > now_unix_ms + MAX_CLOCK_SKEW_MS {
+            *time = 0;
+        }
+    }
     // A proxy that is in sync has the revision of its zone.
     let has_own_revision = proxy.connected && !is_in_sync(proxy);
-    let cause = if time > now_unix_ms + MAX_CLOCK_SKEW_MS {
-        "a time in the future. Correct the clocks, and restart the zone control plane"
-    } else if has_own_revision && latest.is_some_and(|latest| proxy.acknowledged > latest) {
-        "a revision that does not exist. Restart the zone control plane"
-    } else {
+    if !has_own_revision || latest.is_none_or(|latest| proxy.acknowledged <= latest) {
         return None;
-    };
+    }
+    let cause = "a revision that does not exist. Restart the zone control plane";
     (proxy.sent, proxy.acknowledged, proxy.pending) = (0, 0, true);
     (
         proxy.connected_since_unix_ms,
@@ -186,6 +188,17 @@ mod tests {
     use torii_status_proto::status::v1::{GatewayApiObject, GatewayApiReport};
 
     use super::*;
+
+    #[test]
+    fn time_from_fast_clock_is_dropped_without_problem() {
+        let mut proxy = ProxyReport {
+            connected: true,
+            connected_since_unix_ms: u64::MAX,
+            ..ProxyReport::default()
+        };
+        assert_eq!(check_proxy(&mut proxy, Some(1), 1), None);
+        assert_eq!(proxy.connected_since_unix_ms, 0);
+    }
 
     #[test]
     fn shared_status_counts_for_each_object() {

@@ -7,6 +7,7 @@ use torii_api_types::login::{Login, LogoutResponse};
 use torii_audit::{EventKind, note};
 use torii_auth::token::{self, LoginId};
 use torii_auth::{TokenFamily, TokenKind, UserClaims};
+use torii_runtime::clock;
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal};
 
 use super::LoginError;
@@ -169,7 +170,7 @@ async fn revoke(request: &AuthenticatedRequest, id: &str) -> Result<(), StoreErr
     let view = request.api.store.linearizable().await?;
     let stored = view.get(&key).map(|stored| &**stored);
     let rollout_tokens = token_records::rollout_tokens(&view);
-    let Some(spec) = with_revocations(stored, &[id], &rollout_tokens, Timestamp::now()) else {
+    let Some(spec) = with_revocations(stored, &[id], &rollout_tokens, clock::earliest()) else {
         return Ok(());
     };
     let change = Change {

@@ -9,11 +9,11 @@ use std::time::Duration;
 use axum::response::Response;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
-use jiff::Timestamp;
 use torii_api_types::tokens::{HostJoinRequest, JoinGrant};
 use torii_auth::token::TEN_YEARS;
 use torii_auth::{Identity, JoinClaims, token};
 use torii_resource::{Mode, Violations};
+use torii_runtime::clock;
 use torii_store::{Error as StoreError, IdempotencyKey, Proposal, Store, View};
 
 use super::{parse_lifetime, reject_violations, respond, sign};
@@ -68,7 +68,7 @@ pub async fn redeem(
     if before != JoinTokenState::Unused {
         return Ok(before);
     }
-    let now = Timestamp::now().as_second();
+    let now = clock::earliest().as_second();
     let expired = view.metadata().filter(|(name, value)| {
         name.starts_with(PREFIX) && parse_entry(value).is_none_or(|(_, expires)| expires < now)
     });

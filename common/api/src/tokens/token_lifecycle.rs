@@ -14,6 +14,7 @@ use torii_auth::token::LoginId;
 use torii_auth::{Action, TokenFamily};
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::{ParsedResource, Resource, ResourceKey, registry};
+use torii_runtime::clock;
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
@@ -213,7 +214,7 @@ pub(crate) fn with_revocations(
 fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
     let stored = view.get(key).map(|stored| &**stored);
     let rollout_tokens = token_records::rollout_tokens(view);
-    let spec = with_revocations(stored, ids, &rollout_tokens, Timestamp::now())?;
+    let spec = with_revocations(stored, ids, &rollout_tokens, clock::earliest())?;
     Some(WriteIntent {
         op: WriteOp::Put(Box::new(ParsedResource {
             kind: registry::by_name(key.kind.as_str())?,

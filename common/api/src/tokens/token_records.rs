@@ -13,6 +13,7 @@ use torii_audit::note;
 use torii_auth::{KeyRing, TokenFamily, TokenKind};
 use torii_resource::ResourceKey;
 use torii_rollout::{Record as _, Rollout};
+use torii_runtime::clock;
 use torii_store::{
     Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store, View,
 };
@@ -66,7 +67,7 @@ pub(crate) async fn commit(
     record: &TokenRecord,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    let mut changes = garbage_collect(&store.view(), keys, now);
+    let mut changes = garbage_collect(&store.view(), keys, now.min(clock::earliest()));
     let change = to_change(record);
     let key = change.key.clone();
     changes.push(change);

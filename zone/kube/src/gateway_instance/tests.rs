@@ -481,6 +481,7 @@ fn token_is_renewed_at_half_life_or_when_claims_change() {
         same.deployment, first.deployment,
         "the Deployment should not change"
     );
+    assert!(later(-1, &settings(), &default_instance()).token.is_some());
     assert!(later(16, &settings(), &default_instance()).token.is_some());
     let moved = GatewaySettings {
         ca_digest: "def".to_owned(),

@@ -17,6 +17,8 @@ use crate::proxy::{CA_FILE, TOKEN_FILE};
 
 /// Token lifetime. A token is renewed after half of it.
 pub(crate) const TOKEN_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
+/// How far the clocks of two replicas may differ before one replaces the tokens of the other.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 /// Deployment annotation that describes the token in the Secret, so the controller does not have
 /// to watch Secrets.
 pub(super) const TOKEN_ANNOTATION: &str = "torii.io/proxy-token";
@@ -63,6 +65,8 @@ impl TokenAnnotation {
                 && now
                     .saturating_add(TOKEN_TTL / 2)
                     .is_ok_and(|renewal_horizon| renewal_horizon < current.expires_at)
+                // A token from a clock that was ahead is not valid yet.
+                && current.expires_at.duration_since(now).unsigned_abs() <= TOKEN_TTL + CLOCK_TOLERANCE
                 && observed.keys.is_newest(mesh, current.key)
         });
         match reusable {

@@ -53,7 +53,10 @@ async fn bad_report_or_ended_stream_makes_state_unknown_until_valid_report() {
         (edited(|report| report.revision = 1000), [Unknown; 2]),
         (edited(|report| report.epoch = 2), [Unknown; 2]),
         (
-            edited(|report| report.proxies[0].connected_since_unix_ms = u64::MAX),
+            edited(|report| {
+                report.proxies[0].pending = true;
+                report.proxies[0].acknowledged = u64::MAX;
+            }),
             [Unknown, Acknowledged],
         ),
         (
