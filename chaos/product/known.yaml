@@ -82,13 +82,3 @@ X27:
   history:
     options: [mesh]
     steps: [enable health, set-backend shop admin stock, apply, check, drain west]
-
-P41:
-  summary: Certificates that a zone issued while its clock was ahead are not replaced.
-  symptoms:
-    - {checks: [never-served, request-failed], when: ["*shift-clock * 7200 | *shift-clock * 259200", service stock | failing over, got 503]}
-  consequences:
-    - {checks: [no-recovery, false-red], when: ["*shift-clock * 7200 | *shift-clock * 259200", "*set-backend * stock | *enable failover"]}
-  history:
-    options: [mesh]
-    steps: [shift-clock west-zone 259200, wait 5, check, recover, set-backend shop checkout stock, apply, check]

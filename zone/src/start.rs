@@ -246,7 +246,7 @@ impl Components {
     ) -> Self {
         let identity = &node.identity;
         let snapshots = SnapshotCache::new(config.traffic_samples);
-        let certificates = ProxyCertificates::new(clock::now);
+        let certificates = ProxyCertificates::new(clock::latest);
         let endpoint_health = EndpointHealthTracker::new(config.load_report_interval);
         let (engine, handle) = Engine::new(
             &config.name,

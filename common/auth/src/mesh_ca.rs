@@ -53,6 +53,8 @@ pub struct MeshCa {
     subject: Vec<u8>,
     /// Subject key identifier of the signing certificate, if it has one.
     key_id: Option<Vec<u8>>,
+    /// Start of the signing certificate's validity, in Unix seconds.
+    not_before: u64,
     chain_pem: Vec<u8>,
 }
 
@@ -79,6 +81,8 @@ impl MeshCa {
         Ok(Self {
             subject: signing.subject().as_raw().to_vec(),
             key_id,
+            not_before: u64::try_from(signing.validity().not_before.timestamp())
+                .unwrap_or_default(),
             key,
             chain_pem: chain_pem.to_vec(),
         })

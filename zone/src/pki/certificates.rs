@@ -26,16 +26,13 @@ use tokio::task::JoinSet;
 
 use torii_auth::mesh_ca::{ProxyCertificateRequest, WorkloadCertificate};
 use torii_index::ProxyId;
+use torii_runtime::clock::CHECK_INTERVAL;
 use torii_status_proto::status::v1::ProxyActivity;
 use torii_store::View;
 
 use cache::CertificateTable;
 use mesh_cas::{MeshCaCache, Signer};
 use spec::CertificateSpec;
-
-/// Upper bound on a sleep. Expiry follows the wall clock, which can jump if it is set or the host
-/// is suspended.
-const MAX_SLEEP: Duration = Duration::from_secs(600);
 
 /// A proxy's certificate and private key. `Debug` omits both.
 #[derive(Clone, PartialEq, Eq)]
@@ -196,7 +193,7 @@ impl ProxyCertificates {
                 // `Notify` stores a permit, so a notification sent since the check above is not
                 // lost.
                 () = self.shared.rescheduled.notified() => {}
-                () = tokio::time::sleep(remaining.unwrap_or_default().min(MAX_SLEEP)), if remaining.is_some() => {}
+                () = tokio::time::sleep(remaining.unwrap_or_default().min(CHECK_INTERVAL)), if remaining.is_some() => {}
             }
         }
     }

@@ -18,7 +18,6 @@ use rcgen::{
 
 use super::sign::{PlaceholderSigner, sign};
 use super::{MeshCa, MeshCaError};
-use crate::validity::CLOCK_ERROR_ALLOWANCE;
 
 /// Certificates are backdated by this much to tolerate clock skew.
 const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(10);
@@ -76,7 +75,10 @@ impl MeshCa {
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = request.uris.iter().map(uri_san).collect::<Result<_, _>>()?;
         set_validity(&mut params, request.now, request.lifetime)?;
-        params.not_before -= CLOCK_ERROR_ALLOWANCE;
+        // The key is new, so an early start grants nothing. It makes the certificate valid for peers
+        // however far this host's clock is ahead.
+        let ca_start = date_time_ymd(1970, 1, 1) + Duration::from_secs(self.not_before);
+        params.not_before = params.not_before.min(ca_start);
         params.is_ca = IsCa::ExplicitNoCa;
         // The extension can only refer to a CA that has a subject key identifier.
         params.use_authority_key_identifier_extension = self.key_id.is_some();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use torii_index::ProxyId;
+use torii_runtime::clock::STEP_THRESHOLD;
 use torii_status_proto::status::v1::ProxyActivity;
 
 use super::IssuedIdentity;
@@ -23,6 +24,8 @@ pub(super) struct CertificateTable {
     /// Next renewal time of each proxy.
     due: BTreeMap<ProxyId, Timestamp>,
     schedule: BTreeSet<(Timestamp, ProxyId)>,
+    /// The latest time from which `schedule` was computed.
+    scheduled_at: Timestamp,
 }
 
 struct CacheEntry {
@@ -32,6 +35,18 @@ struct CacheEntry {
     renew_at: Timestamp,
     /// Number of certificates issued to the proxy since it connected.
     count: u32,
+}
+
+impl CacheEntry {
+    /// Returns the renewal time. A certificate from a clock that was ahead lasts too long, so it is
+    /// due at once.
+    fn due_at(&self, now: Timestamp) -> Timestamp {
+        if self.identity.issued_at > saturating_add(now, STEP_THRESHOLD) {
+            now
+        } else {
+            self.renew_at
+        }
+    }
 }
 
 impl CertificateTable {
@@ -45,7 +60,7 @@ impl CertificateTable {
     ) -> Option<Arc<IssuedIdentity>> {
         let issued = self.issued.get(id)?;
         let is_valid =
-            issued.spec == *spec && issued.signer.is_same(signer) && now < issued.renew_at;
+            issued.spec == *spec && issued.signer.is_same(signer) && now < issued.due_at(now);
         is_valid.then(|| Arc::clone(&issued.identity))
     }
 
@@ -79,6 +94,7 @@ impl CertificateTable {
     ) {
         let renew_at = saturating_add(identity.issued_at, spec.lifetime / 5 * 4);
         self.set_due(id, renew_at);
+        self.scheduled_at = self.scheduled_at.max(identity.issued_at);
         let issued = CacheEntry {
             spec,
             signer,
@@ -94,6 +110,7 @@ impl CertificateTable {
 
     /// Schedules a retry after issuing failed.
     pub(super) fn record_failure(&mut self, id: &ProxyId, now: Timestamp) {
+        self.scheduled_at = self.scheduled_at.max(now);
         self.set_due(id, saturating_add(now, RETRY_DELAY));
     }
 
@@ -113,6 +130,14 @@ impl CertificateTable {
     /// Returns the proxies that are due for renewal, and schedules a retry in case they are not
     /// renewed.
     pub(super) fn take_due(&mut self, now: Timestamp) -> Vec<ProxyId> {
+        if self.scheduled_at > saturating_add(now, STEP_THRESHOLD) {
+            self.schedule.clear();
+            for (id, due) in &mut self.due {
+                *due = self.issued.get(id).map_or(now, |issued| issued.due_at(now));
+                self.schedule.insert((*due, id.clone()));
+            }
+        }
+        self.scheduled_at = now;
         let due: Vec<ProxyId> = self
             .schedule
             .iter()

@@ -287,3 +287,26 @@ async fn prepare_issues_certificates_for_existing_proxies() {
     assert_eq!(certificates.proxies(), ids.into_iter().collect());
     state.store.shutdown().await;
 }
+
+#[tokio::test]
+async fn certificate_from_fast_clock_is_valid_and_replaced_after_correction() {
+    static DAYS_AHEAD: AtomicU64 = AtomicU64::new(3);
+    let state = TestStore::new().await;
+    state.mesh("demo", "24h").await;
+    state.dataplane("demo", "gw", "edge").await;
+    let certificates = ProxyCertificates::new(|| {
+        start_time() + Duration::from_secs(DAYS_AHEAD.load(Ordering::Relaxed) * DAY.as_secs())
+    });
+    let issue = || {
+        certificates
+            .identity(&state.view(), &id("demo", "gw"))
+            .unwrap()
+    };
+    let validity = torii_auth::Validity::from_pem(issue().chain_pem.as_bytes()).unwrap();
+    assert!(validity.from <= start_time());
+
+    DAYS_AHEAD.store(0, Ordering::Relaxed);
+    let due = tokio::time::timeout(Duration::from_secs(30), certificates.due()).await;
+    assert_eq!(due.unwrap(), [id("demo", "gw")]);
+    assert_eq!(issue().not_after, start_time() + DAY);
+}
