@@ -15,7 +15,7 @@ mod pem;
 mod pinned;
 mod trust_store;
 
-pub use self::ca::{Ca, CertificateRequest, IssuedCertificate, check_name};
+pub use self::ca::{Ca, CertificateRequest, IssuedCertificate, PERMANENT, check_name};
 pub use self::cert_resolver::ReloadableCert;
 pub use self::certificate::{CertificateInfo, fingerprint};
 pub use self::certificate_files::CertificateFiles;

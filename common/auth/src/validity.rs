@@ -12,10 +12,6 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::token;
 
-/// How far the certificates that a zone issues for itself and its proxies are backdated. They are
-/// then valid even if the zone's clock is ahead, for example by a wrong time zone. Otherwise peers
-/// would reject them long after the clock was corrected.
-pub const CLOCK_ERROR_ALLOWANCE: Duration = Duration::from_secs(24 * 3600);
 /// Warnings start at most this long before expiry.
 const MAX_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Warnings start in the last fifth of the lifetime. Timely renewals happen before that.

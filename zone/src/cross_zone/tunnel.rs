@@ -8,8 +8,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use torii_auth::local_ca::LocalCaError;
-use torii_auth::tls::{Ca, IssuedCertificate};
-use torii_auth::token::TEN_YEARS;
+use torii_auth::tls::{Ca, IssuedCertificate, PERMANENT};
 use torii_index::ProxyConnection;
 use torii_ir::SecretString;
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as IngressSpec;
@@ -45,7 +44,7 @@ impl TunnelIdentity {
     ) -> Result<Self, LocalCaError> {
         let issued = torii_auth::local_ca::load_or_issue(&dir.join(FILE_NAME), || {
             let name = format!("Torii ingresses of zone {zone}");
-            ca.issue(&name, [], TEN_YEARS, now)
+            ca.issue(&name, [], PERMANENT, now)
         })?;
         Self::new(issued)
     }

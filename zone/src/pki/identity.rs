@@ -14,7 +14,6 @@ use torii_auth::keys::{KeyError, KeySecretRole, SigningKey, TokenFamily};
 use torii_auth::local_ca::{self, LocalCaError};
 use torii_auth::tls::{self, CertificateFiles, ClientAuth, TlsError, fingerprint, write_private};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, ZoneKey, issue, verify_user};
-use torii_auth::validity::CLOCK_ERROR_ALLOWANCE;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Proposal, Store, View};
@@ -123,8 +122,8 @@ pub(crate) fn load_identity(
     let issued = ca.issue(
         &common_name,
         sans.iter().map(String::as_str),
-        TEN_YEARS,
-        now - CLOCK_ERROR_ALLOWANCE,
+        tls::PERMANENT,
+        now,
     )?;
     let tunnel = TunnelIdentity::load_or_create(&config.data_dir, &config.name, &ca, now)?;
     let identity =
@@ -334,7 +333,7 @@ mod tests {
         };
         let config = flags.resolve().unwrap();
         load_identity(&config, clock::now()).unwrap();
-        let ahead = clock::now() + jiff::SignedDuration::from_hours(14);
+        let ahead = clock::now() + jiff::SignedDuration::from_hours(1000 * 24);
         let identity = load_identity(&config, ahead).unwrap();
         let roots = tls::certificates_from_pem(identity.ca_pem.as_bytes()).unwrap();
         let client = Arc::new(tls::client_config(&roots, None, &[]).unwrap());

@@ -17,8 +17,10 @@ use super::certificate::CertificateInfo;
 use super::error::TlsError;
 use super::pem::certificates_from_pem;
 
-/// Lifetime of a CA certificate.
-const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
+/// Lifetime of a certificate that nothing renews, such as a CA that clients keep in a file. Its expiry
+/// could only cause an outage. It is also backdated to 2020, so that it is valid even if the clock
+/// was wrong when it was issued.
+pub const PERMANENT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Certificates are backdated by this much to tolerate clock skew.
 const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3600);
 
@@ -108,13 +110,13 @@ impl fmt::Debug for CertificateRequest {
 }
 
 impl Ca {
-    /// Generates an ECDSA P-256 CA that is valid for 20 years.
+    /// Generates an ECDSA P-256 CA with the lifetime [`PERMANENT`].
     ///
     /// # Errors
     /// Fails if the system random number generator fails or the name cannot be encoded.
     pub fn generate(common_name: &str, now: Timestamp) -> Result<Self, TlsError> {
         let key = KeyPair::generate().map_err(generate_error)?;
-        let mut params = base_params(common_name, now, CA_VALIDITY)?;
+        let mut params = base_params(common_name, now, PERMANENT)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(generate_error)?;
@@ -262,10 +264,13 @@ fn base_params(
     let unix_seconds = u64::try_from(now.as_second()).map_err(|_| TlsError::Validity(validity))?;
     let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_seconds);
     // X.509 dates end at the year 9999, and a century is enough.
-    if validity > CA_VALIDITY * 5 {
+    if validity > PERMANENT {
         return Err(TlsError::Validity(validity));
     }
     params.not_before = now - CLOCK_SKEW_ALLOWANCE;
+    if validity == PERMANENT {
+        params.not_before = params.not_before.min(date_time_ymd(2020, 1, 1));
+    }
     params.not_after = now + validity;
     Ok(params)
 }

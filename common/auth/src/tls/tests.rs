@@ -123,11 +123,15 @@ async fn pinned_certificate_is_accepted_for_any_name() {
 
     let long_ago = Timestamp::from_second(0).unwrap();
     let old = Ca::generate("old", long_ago).unwrap();
-    let trusted = [old.certificate().clone()];
+    let expired = old.issue("node", NAMES, YEAR, long_ago).unwrap();
+    let trusted = certificates_from_pem(expired.certificate_pem.as_bytes()).unwrap();
+    let identity = TlsIdentity::from_pem(
+        expired.certificate_pem.as_bytes(),
+        expired.key_pem.as_bytes(),
+    );
+    let server = server_config(identity.unwrap(), ClientAuth::None).unwrap();
     let client = pinned_client_config(&trusted, ALPN_H2).unwrap();
-    let error = handshake(self_signed_server(&old), client, "localhost")
-        .await
-        .unwrap_err();
+    let error = handshake(server, client, "localhost").await.unwrap_err();
     assert!(!error.is_empty(), "expired");
 }
 

@@ -14,8 +14,7 @@ use kube::core::{ApiResource, DynamicObject};
 use kube::{Api, Client};
 use rustls::ServerConfig;
 use serde_json::Value;
-use torii_auth::tls::{Ca, ClientAuth, TlsError, TlsIdentity, server_config};
-use torii_auth::token::TEN_YEARS;
+use torii_auth::tls::{Ca, ClientAuth, PERMANENT, TlsError, TlsIdentity, server_config};
 use torii_runtime::clock;
 
 use crate::cluster::{ApiError, post_params};
@@ -83,7 +82,7 @@ impl WebhookCerts {
         let issued = ca.issue(
             "Torii webhook",
             names.iter().map(String::as_str),
-            TEN_YEARS,
+            PERMANENT,
             clock::now(),
         )?;
         let identity =
