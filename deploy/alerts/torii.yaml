@@ -154,6 +154,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The global control plane keeps changing its leader'
+      - alert: ToriiClockSkew
+        expr: max by (role, zone) (torii_skewed_clocks) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A {{ $labels.role }} control plane reports {{ $value }} clocks that are more than 5 s off'
       - alert: ToriiReconcilerBlocked
         expr: torii_reconciler_blocked > 0
         for: 15m

@@ -28,6 +28,11 @@ const DESCRIPTIONS: &[Description] = &[
     ),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
+        problems::CLOCK_METRIC,
+        Type::Gauge,
+        problems::CLOCK_METRIC_HELP,
+    ),
+    Description::new(
         SYNC_DURATION,
         Type::Histogram,
         "Time from a revision appearing on this node's watch stream until a zone acknowledges storing it.",

@@ -38,6 +38,7 @@ use torii_kds::kuma::ZoneInstanceId;
 use torii_kds::receiver::InvalidResource;
 use torii_resource::{KindName, ResourceKey, kinds};
 use torii_runtime::{Backoff, clock};
+use torii_status::ClockSkew;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::{Error, Store};
 
@@ -73,6 +74,8 @@ pub(crate) struct KdsClientStatus {
     pub(crate) approval_pending: bool,
     /// Why the last attempt failed. Empty while connected.
     pub(crate) error: String,
+    /// How the zone's clock differs from that of the connected global node.
+    pub(crate) clock_skew: Option<ClockSkew>,
     /// Validity period of the zone's token, if it has one.
     pub(crate) token: Option<Validity>,
     /// Validity period of the token in the file, if the zone uses a successor.
@@ -125,6 +128,10 @@ impl KdsClientStatus {
             );
             problem(ProblemCode::SyncRejected, &zone, Severity::Error, "", reason)
         });
+        let clock_skew = self.clock_skew.map(|skew| {
+            let reason = skew.reason("the global control plane");
+            problem(ProblemCode::ClockSkew, &zone, Severity::Warning, "", reason)
+        });
         let conflicts = self.conflicts.iter().map(|rejected| {
             let (mesh, name) = rejected
                 .key
@@ -150,7 +157,7 @@ impl KdsClientStatus {
             )
         });
         let zone = awaits_import.into_iter().chain(upload_error);
-        zone.chain(conflicts).chain(rejected)
+        zone.chain(clock_skew).chain(conflicts).chain(rejected)
     }
 }
 
@@ -323,6 +330,7 @@ impl KdsClient {
         let was_connected = !self.status.borrow().connected_to.is_empty();
         self.update_status(|status| {
             status.connected_to.clear();
+            status.clock_skew = None;
             status.upload_error.clear();
             if let Some(error) = error {
                 status.error = error;

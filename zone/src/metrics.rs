@@ -41,6 +41,11 @@ const DESCRIPTIONS: &[Description] = &[
     ),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
+        problems::CLOCK_METRIC,
+        Type::Gauge,
+        problems::CLOCK_METRIC_HELP,
+    ),
+    Description::new(
         PERSIST_DURATION,
         Type::Histogram,
         "Time from receiving an update from the global control plane to persisting it.",

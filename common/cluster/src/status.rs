@@ -19,7 +19,16 @@ pub fn raft_timing(store: &Store) -> RaftTiming {
         let round_trip = timing.round_trips.get(&node.id)?;
         Some((node.name.clone(), millis(*round_trip)))
     });
+    let clock_offsets = members.nodes.iter().filter_map(|node| {
+        let offset = if node.id == members.local_id {
+            0
+        } else {
+            *timing.clock_offsets_ms.get(&node.id)?
+        };
+        Some((node.name.clone(), offset))
+    });
     RaftTiming {
+        clock_offset_ms: clock_offsets.collect(),
         heartbeat_interval_ms: millis(timing.timeouts.heartbeat()),
         election_timeout_ms: millis(timing.timeouts.election()),
         round_trip_ms: round_trips.collect(),

@@ -8,6 +8,7 @@
 //! Pure: no I/O, clock, randomness or unordered maps.
 
 pub mod audit;
+mod clock_offset;
 mod compact_map;
 pub mod digest;
 pub mod duration;
@@ -25,6 +26,7 @@ mod source;
 pub mod tags;
 pub mod violation;
 
+pub use clock_offset::clock_offset;
 pub use compact_map::{CompactMap, CompactMapIter};
 pub use interner::{Interner, cmp_text};
 pub use kind::Kind;

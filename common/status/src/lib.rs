@@ -7,11 +7,13 @@
 //!   affects.
 //! - [`Change`] applies the same evaluation to the resources of one write.
 //! - [`hostname_table`] says which zones are healthy for each hostname.
+//! - [`ClockSkew`] says whether the clock of a host is off.
 //! - [`kuma_differences`] finds the resources that mean something else in a Kuma zone.
 //!
 //! Pure: no I/O, clock or randomness.
 
 mod change;
+mod clocks;
 mod conditions;
 mod evaluate;
 mod evidence;
@@ -21,6 +23,7 @@ mod scope;
 mod tracker;
 
 pub use change::{Change, WriteKind};
+pub use clocks::{ClockSkew, SkewDetector};
 pub use evidence::Evidence;
 pub use hostnames::{hostname_table, hostnames_only_in, why_not_drainable};
 pub use scope::ResourceScope;

@@ -184,6 +184,8 @@ impl StatusTracker {
     /// evidence came.
     pub fn complete(&self, status: &mut Status) {
         status.add_problems(self.derived_problems().cloned());
+        let clocks = crate::clocks::node_problems(status);
+        status.add_problems(clocks);
         status.hostnames = crate::hostname_table(&status.zones, status.role);
         for zone in &mut status.zones {
             let mut states = BTreeMap::new();

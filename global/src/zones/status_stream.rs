@@ -91,6 +91,7 @@ async fn receive(
         let mut ack = ReportAck {
             sequence,
             global_nodes: Vec::new(),
+            time_unix_ms: clock::now().as_millisecond(),
         };
         if members.has_changed().unwrap_or_default() {
             let nodes = member_list(&members.borrow_and_update());

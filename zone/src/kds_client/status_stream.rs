@@ -2,7 +2,7 @@
 //! change, never on a timer.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -14,6 +14,8 @@ use tonic::transport::Channel;
 use torii_api_types::gateway_api::{ReportForm, next_report};
 use torii_api_types::status::at_revision;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
+use torii_runtime::clock;
+use torii_status::SkewDetector;
 use torii_status_proto::status::v1::zone_status_client::ZoneStatusClient;
 use torii_status_proto::status::v1::{Problem, ZoneReport};
 
@@ -51,9 +53,22 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     let form = report_form(response.metadata());
     let mut acks = response.into_inner();
     let reading = async {
+        let started = Instant::now();
+        let mut detector = SkewDetector::default();
         loop {
             match acks.message().await {
-                Ok(Some(ack)) => super::global_nodes::save(&kds.config, &ack.global_nodes).await,
+                Ok(Some(ack)) => {
+                    if ack.time_unix_ms != 0 {
+                        let offset = clock::now()
+                            .as_millisecond()
+                            .saturating_sub(ack.time_unix_ms);
+                        let skew = detector.record(started.elapsed(), offset);
+                        kds.status.send_if_modified(|status| {
+                            std::mem::replace(&mut status.clock_skew, skew) != skew
+                        });
+                    }
+                    super::global_nodes::save(&kds.config, &ack.global_nodes).await;
+                }
                 Ok(None) => return "the global control plane closed the status stream".to_owned(),
                 Err(status) => return status.to_string(),
             }

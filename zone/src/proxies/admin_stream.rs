@@ -1,7 +1,8 @@
 //! Requests pages of the Envoy admin API from the agents of connected proxies.
 //!
 //! The admin API listens on a private socket, and proxies may be unreachable from the zone. Each
-//! agent therefore keeps a stream open, on which the zone sends one request at a time.
+//! agent therefore keeps a stream open, on which the zone sends one request at a time. The zone also
+//! asks for the time on it, because sidecars have no other stream to their agent.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,23 +10,29 @@ use std::time::Duration;
 
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
+use torii_core::clock_offset;
 use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
+use torii_runtime::clock;
+use torii_status::ClockSkew;
 use torii_status_proto::status::v1::admin_response::Content;
 use torii_status_proto::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};
 use torii_status_proto::status::v1::{AdminRequest, AdminResponse};
 
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
+use crate::traffic::TrafficHealth;
 
 /// How long a caller waits for a page. Longer than the agent waits for Envoy, and shorter than the
 /// global control plane waits for the zone.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Time between two measurements of a proxy's clock.
+pub(crate) const CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of requests that wait for one proxy.
 const MAX_QUEUED_REQUESTS: usize = 4;
 /// Maximum size of the node, which has only the identity of the proxy and of its process.
@@ -60,28 +67,33 @@ impl AdminStreams {
         self,
         mut stream: AuxStream<AdminResponse>,
         sender: AuxSender<AdminRequest>,
+        health: TrafficHealth,
     ) -> Result<(), Status> {
         let (queue, mut requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let _registration = Registration::new(self, stream.id().clone(), queue);
+        let mut measure_at = Instant::now() + CLOCK_INTERVAL;
+        let mut reports_time = true;
         loop {
             let (request, reply) = tokio::select! {
                 Some(pending) = requests.recv() => pending,
+                () = sleep_until(measure_at), if reports_time => {
+                    let offset = measure_clock(&mut stream, &sender).await?;
+                    health.record_clock(stream.id(), offset.and_then(ClockSkew::from_offset));
+                    reports_time = offset.is_some();
+                    measure_at = Instant::now() + CLOCK_INTERVAL;
+                    continue;
+                }
                 // The agent sends nothing unasked, so this is the end of the stream.
                 ended = stream.next() => return ended.map(drop),
             };
             if reply.is_closed() {
                 continue;
             }
-            if sender.send(Ok(request)).await.is_err() {
-                return Ok(());
-            }
-            let response = timeout(RESPONSE_TIMEOUT, stream.next()).await;
-            let response = response.map_err(|_| Status::deadline_exceeded("no admin response"))?;
             // The caller may have stopped waiting.
-            let _ = match response?.and_then(|response| response.content) {
+            let _ = match exchange(&mut stream, &sender, request).await? {
                 Some(Content::Page(page)) => reply.send(Ok(page)),
                 Some(Content::Error(reason)) => reply.send(Err(reason)),
-                Some(Content::Node(_)) | None => return Ok(()),
+                Some(Content::Node(_) | Content::TimeUnixMs(_)) | None => return Ok(()),
             };
         }
     }
@@ -90,6 +102,43 @@ impl AdminStreams {
         // The map is consistent after every statement, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Sends a request and returns the response, or `None` if the agent has disconnected.
+async fn exchange(
+    stream: &mut AuxStream<AdminResponse>,
+    sender: &AuxSender<AdminRequest>,
+    request: AdminRequest,
+) -> Result<Option<Content>, Status> {
+    if sender.send(Ok(request)).await.is_err() {
+        return Ok(None);
+    }
+    let response = timeout(RESPONSE_TIMEOUT, stream.next())
+        .await
+        .map_err(|_| Status::deadline_exceeded("no admin response"))?;
+    Ok(response?.and_then(|response| response.content))
+}
+
+/// Returns how many milliseconds the agent's clock is ahead, or `None` if it does not say.
+async fn measure_clock(
+    stream: &mut AuxStream<AdminResponse>,
+    sender: &AuxSender<AdminRequest>,
+) -> Result<Option<i64>, Status> {
+    let request = AdminRequest {
+        time: true,
+        // An older agent returns the statistics that match.
+        filter: "^$".to_owned(),
+        ..AdminRequest::default()
+    };
+    let sent = clock::now().as_millisecond();
+    let Some(Content::TimeUnixMs(time)) = exchange(stream, sender, request).await? else {
+        return Ok(None);
+    };
+    Ok(Some(clock_offset(
+        sent,
+        time,
+        clock::now().as_millisecond(),
+    )))
 }
 
 /// Lists a stream's queue until it is dropped.
@@ -151,7 +200,8 @@ impl ProxyAdmin for AdminStreamService {
             _ => decode_node(&[]),
         };
         let streams = self.streams.clone();
-        let handler = |stream, sender| streams.serve(stream, sender);
+        let health = self.admission.engine.traffic_health.clone();
+        let handler = |stream, sender| streams.serve(stream, sender, health);
         self.admission
             .serve_aux_stream("admin", request, node, handler)
     }

@@ -1,4 +1,5 @@
-//! Gives the engine the problems that traffic counters show, and those of missing counters.
+//! Gives the engine the problems that traffic counters show, and those of missing counters and
+//! of the clocks of proxies.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,6 +10,7 @@ use tokio::time::MissedTickBehavior;
 use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
 use torii_resource::ResourceKey;
+use torii_status::ClockSkew;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_status_proto::traffic::v1::ProxySeries;
 use torii_store::ResourceChange;
@@ -18,6 +20,7 @@ use super::reporters::Reporters;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::engine::{EngineHandle, EngineStatus};
 use crate::problem::problem;
+use crate::proxies::admin_stream::CLOCK_INTERVAL;
 
 /// Time for which status shows that a proxy got no answer about a rate limit.
 const UNANSWERED_SECONDS: u64 = 30;
@@ -39,6 +42,8 @@ struct State {
     unanswered: BTreeMap<ProxyId, u64>,
     /// When each proxy last said that it sheds load.
     overloaded: BTreeMap<ProxyId, u64>,
+    /// The proxies whose clocks are off, and when that was measured.
+    clocks: BTreeMap<ProxyId, (ClockSkew, u64)>,
 }
 
 impl TrafficHealth {
@@ -64,7 +69,26 @@ impl TrafficHealth {
                 reason,
             )
         }));
+        problems.extend(state.clocks.iter().map(|(proxy, (skew, _))| Problem {
+            proxy: proxy.to_string(),
+            ..problem(
+                ProblemCode::ProxyClockSkew,
+                &proxy.key(),
+                Severity::Warning,
+                "",
+                skew.reason("its zone"),
+            )
+        }));
         problems
+    }
+
+    /// Records a measurement of a proxy's clock. It counts until two more were due.
+    pub(crate) fn record_clock(&self, proxy: &ProxyId, skew: Option<ClockSkew>) {
+        let state = &mut *self.lock();
+        match skew {
+            Some(skew) => state.clocks.insert(proxy.clone(), (skew, state.now)),
+            None => state.clocks.remove(proxy),
+        };
     }
 
     /// Returns the reason of a route's `RequestsFailing` problem on a gateway, if it has one.
@@ -144,6 +168,9 @@ impl TrafficHealth {
         state
             .overloaded
             .retain(|_, second| state.now - *second < OVERLOADED_SECONDS);
+        state
+            .clocks
+            .retain(|_, (_, second)| state.now - *second < 2 * CLOCK_INTERVAL.as_secs());
         state.now += 1;
     }
 
@@ -203,6 +230,19 @@ mod tests {
         health.record_overload(&crate::testing::id("edge"));
         for _ in 0..=OVERLOADED_SECONDS {
             assert_eq!(health.problems()[0].severity(), Severity::Error);
+            health.finish_second(Vec::new(), |_| None);
+        }
+        assert!(health.problems().is_empty());
+    }
+
+    #[test]
+    fn skewed_proxy_is_named_until_it_is_corrected_or_gone() {
+        let health = TrafficHealth::default();
+        for (name, offset) in [("gone", 9_000), ("corrected", 9_000), ("corrected", 0)] {
+            health.record_clock(&crate::testing::id(name), ClockSkew::from_offset(offset));
+        }
+        for _ in 0..=2 * CLOCK_INTERVAL.as_secs() {
+            assert_eq!(health.problems()[0].proxy, "default/gone");
             health.finish_second(Vec::new(), |_| None);
         }
         assert!(health.problems().is_empty());

@@ -140,6 +140,8 @@ problem_codes! {
         ProxyIdle,
         /// The version of an agent is not supported with that of its zone.
         AgentVersionSkew,
+        /// The clock of a proxy differs from that of its zone.
+        ProxyClockSkew,
         /// A gateway has proxies that do not count their requests.
         TrafficNotCounted,
         /// The zone did not answer a proxy in time, so a shared rate limit did not count some requests.
@@ -176,6 +178,8 @@ problem_codes! {
         VersionSkew,
         /// All nodes support a newer cluster version.
         UpgradeNotFinalized,
+        /// The clock of a node differs from the other nodes, or that of a zone from the global control plane.
+        ClockSkew,
         /// A zone rejects or holds the updates of the global control plane.
         ZoneFenced,
         /// A zone fails to store the updates of the global control plane.

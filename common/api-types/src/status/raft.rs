@@ -35,6 +35,9 @@ pub struct RaftTiming {
     pub election_timeout_ms: u64,
     /// Round-trip time in milliseconds to each node that responds, by name.
     pub round_trip_ms: BTreeMap<String, u64>,
+    /// How many milliseconds each node's clock is at least ahead of the responding node's, by name.
+    /// Negative if it is behind.
+    pub clock_offset_ms: BTreeMap<String, i64>,
     /// Median duration in milliseconds of the latest writes through this node, if there were any.
     pub commit_latency_ms: Option<u64>,
     /// Number of leaders that this node has seen elected since it started.

@@ -9,6 +9,11 @@ use torii_store::{DiskState, View};
 pub const METRIC: &str = "torii_problems";
 /// Help text of [`METRIC`].
 pub const METRIC_HELP: &str = "Problems in `torii status`, by severity (error, warning) and category (configuration, noEffect, endpoints, traffic, proxy, controlPlane).";
+/// Gauge with the number of hosts whose clocks are off.
+pub const CLOCK_METRIC: &str = "torii_skewed_clocks";
+/// Help text of [`CLOCK_METRIC`].
+pub const CLOCK_METRIC_HELP: &str =
+    "Nodes, zones and proxies whose clocks are more than 5 s off. `torii status` names them.";
 
 /// Returns the warnings that writing each ProxyTemplate produced. They also concern sidecars, which
 /// do not read ProxyTemplates and therefore report nothing about them.
@@ -48,8 +53,15 @@ pub fn disk_problem(disk: DiskState) -> Option<ReportedProblem> {
     })
 }
 
-/// Sets [`METRIC`] from an evaluated status.
+/// Sets [`METRIC`] and [`CLOCK_METRIC`] from an evaluated status.
 pub fn record_metrics(status: &Status) {
+    let skewed = status.problems.iter().filter(|problem| {
+        matches!(
+            problem.code,
+            ProblemCode::ClockSkew | ProblemCode::ProxyClockSkew
+        )
+    });
+    metrics::gauge!(CLOCK_METRIC).set(skewed.count() as f64);
     for severity in Severity::ALL {
         for category in ProblemCategory::ALL {
             let count = status

@@ -1,7 +1,7 @@
 //! Watches the connections to the other nodes and to the leader.
 //!
 //! Every node pings every other node, which measures the round-trip time, returns the state of that
-//! node's disk, and keeps a connection open for the next election.
+//! node's disk and its time, and keeps a connection open for the next election.
 //!
 //! If the leader refuses the connection, its process has exited, and the node campaigns without
 //! waiting for the election timeout. Such a campaign begins with a pre-vote, which fails unless a
@@ -19,6 +19,7 @@ use openraft::rt::WatchReceiver as _;
 use openraft::{Instant as _, ServerState};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
+use torii_core::clock_offset;
 
 use crate::cluster::members::{Membership, Node};
 use crate::cluster::peer::client::Peers;
@@ -145,6 +146,7 @@ impl PeerMonitor {
             let result = timeout(self.timeouts.election() * 2, ping).await.ok()?;
             Some(result.map(|reply| (start.elapsed(), reply)))
         };
+        let sent = self.disk.now().as_millisecond();
         let mut result = ping().await;
         if let Some(Err(RpcError::NoResponse { .. })) = result {
             // The connection broke. Only a new one shows whether the node is gone.
@@ -153,6 +155,11 @@ impl PeerMonitor {
         let response = result.as_ref().and_then(|result| result.as_ref().ok());
         let round_trip = response.map(|(round_trip, _)| *round_trip);
         self.timing.record_round_trip(&node, round_trip);
+        // An older node does not append its time.
+        let timed = response.and_then(|(_, reply)| wire::decode::<(String, i64)>(reply).ok());
+        let offset =
+            timed.map(|(_, time)| clock_offset(sent, time, self.disk.now().as_millisecond()));
+        self.timing.record_clock_offset(node.id, offset);
         let disk = response.and_then(|(_, reply)| wire::decode::<String>(reply).ok());
         let disk = disk.and_then(|json| serde_json::from_str(&json).ok());
         self.disk.record_peer(node.id, disk);

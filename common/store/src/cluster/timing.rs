@@ -21,6 +21,8 @@ pub struct ClusterTiming {
     pub timeouts: RaftTimeouts,
     /// Round-trip time to each peer, by node ID. Lacks peers that have not answered recent pings.
     pub round_trips: BTreeMap<u64, Duration>,
+    /// How many milliseconds the clock of each responding peer is at least ahead, by node ID.
+    pub clock_offsets_ms: BTreeMap<u64, i64>,
     /// Median duration of the latest writes through this node, if there were any.
     pub commit_latency: Option<Duration>,
     /// Number of leaders that this node has seen elected since it started, including the first.
@@ -34,6 +36,7 @@ pub(crate) struct TimingRecorder(Mutex<Samples>);
 #[derive(Debug, Default)]
 struct Samples {
     pings: BTreeMap<u64, VecDeque<Duration>>,
+    clock_offsets_ms: BTreeMap<u64, i64>,
     commits: VecDeque<Duration>,
     elections: u64,
     /// Term and ID of the latest leader.
@@ -52,10 +55,20 @@ impl TimingRecorder {
         metrics::set_round_trip(&node.name, fastest(pings));
     }
 
-    /// Drops the round-trip times of nodes that have left.
+    /// Records the offset of a peer's clock. `None` means that it is unknown.
+    pub(crate) fn record_clock_offset(&self, id: u64, offset_ms: Option<i64>) {
+        let mut samples = self.lock();
+        match offset_ms {
+            Some(offset) => samples.clock_offsets_ms.insert(id, offset),
+            None => samples.clock_offsets_ms.remove(&id),
+        };
+    }
+
+    /// Drops the measurements of nodes that have left.
     pub(crate) fn retain_members(&self, members: &[Node]) {
         let is_member = |id: &u64| members.iter().any(|node| node.id == *id);
         self.lock().pings.retain(|id, _| is_member(id));
+        self.lock().clock_offsets_ms.retain(|id, _| is_member(id));
     }
 
     /// Records the duration of a write.
@@ -82,6 +95,7 @@ impl TimingRecorder {
         let round_trips = pings.filter_map(|(id, pings)| Some((*id, fastest(pings)?)));
         ClusterTiming {
             timeouts,
+            clock_offsets_ms: samples.clock_offsets_ms.clone(),
             round_trips: round_trips.collect(),
             commit_latency: commits.get(commits.len() / 2).copied(),
             elections: samples.elections,

@@ -164,8 +164,11 @@ impl Store {
                     raft.pre_vote(request).await.map_err(|_| stopped())?,
                 ))
             }
-            // As JSON, which any version can extend or ignore (decision 022).
-            PeerRpc::Ping => encode(&serde_json::json!(self.inner.disk.measure()).to_string()),
+            // The disk is JSON, which any version can extend or ignore (decision 022).
+            PeerRpc::Ping => {
+                let disk = serde_json::json!(self.inner.disk.measure()).to_string();
+                encode(&(disk, self.inner.disk.now().as_millisecond()))
+            }
             PeerRpc::ReachableVoters => encode(&self.reachable_voters().await),
             PeerRpc::TransferLeader(payload) => {
                 let Stored::<TransferLeaderRequest<Types>>(request) = decode(&payload)?;

@@ -13,6 +13,7 @@ use tonic::Status;
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
 use torii_proto::envoy::config::core::v3::Node;
+use torii_runtime::clock;
 use torii_status_proto::status::v1::admin_response::Content;
 use torii_status_proto::status::v1::proxy_admin_client::ProxyAdminClient;
 use torii_status_proto::status::v1::{AdminPage, AdminRequest, AdminResponse};
@@ -56,6 +57,11 @@ async fn serve_stream(
     let requests = client.stream_admin_requests(ReceiverStream::new(queue));
     let mut requests = requests.await?.into_inner();
     while let Some(request) = requests.message().await? {
+        if request.time {
+            let now = clock::now().as_millisecond();
+            respond(Content::TimeUnixMs(now)).await.map_err(closed)?;
+            continue;
+        }
         let path = path(&request);
         let content = match admin.get_at_most(&path, MAX_ADMIN_PAGE_BYTES).await {
             Ok(page) => Content::Page(page),
