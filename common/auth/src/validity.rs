@@ -62,6 +62,11 @@ impl Validity {
             })
     }
 
+    /// Returns whether the period has started and not ended.
+    pub fn contains(&self, now: Timestamp) -> bool {
+        (self.from..self.until).contains(&now)
+    }
+
     /// Returns whether the period has ended.
     pub fn is_expired(&self, now: Timestamp) -> bool {
         now >= self.until

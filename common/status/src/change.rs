@@ -55,6 +55,8 @@ pub struct Change {
     require_all_zones: bool,
     /// Whether it changed routes and nothing else, so that it cannot affect a backend.
     changes_only_routes: bool,
+    /// Whether it is a step of a rotation to a valid mesh CA.
+    has_valid_next_ca: bool,
 }
 
 /// The findings about a change so far.
@@ -109,6 +111,7 @@ impl Change {
             changed.peek().is_some() && changed.all(|(scope, _)| scope.is_route());
         Self {
             changes_only_routes,
+            has_valid_next_ca: false,
             revision,
             meshes: resources
                 .iter()
@@ -117,6 +120,16 @@ impl Change {
             resources,
             known: known_problems.map(|problems| problems.iter().map(identify).collect()),
             require_all_zones,
+        }
+    }
+
+    /// Sets whether the change is a step of a rotation to a valid mesh CA. The old CA is stored until
+    /// the last step, so its expiry must not fail the earlier ones.
+    #[must_use]
+    pub fn with_valid_next_ca(self, has_valid_next_ca: bool) -> Self {
+        Self {
+            has_valid_next_ca,
+            ..self
         }
     }
 
@@ -347,7 +360,12 @@ impl Change {
             findings.push(finding);
         }
         for finding in findings {
-            if write == WriteKind::Unchanged && !is_rerun && self.is_known(&finding.problem) {
+            let is_being_replaced = self.has_valid_next_ca
+                && scope.is_mesh_ca()
+                && finding.problem.code == ProblemCode::CredentialInvalid;
+            if is_being_replaced
+                || write == WriteKind::Unchanged && !is_rerun && self.is_known(&finding.problem)
+            {
                 verdict.warn(finding.problem);
             } else if finding.problem.code == ProblemCode::DiffersInKumaZone
                 && (write == WriteKind::Changed || is_rerun)

@@ -10,9 +10,10 @@ use futures::{StreamExt as _, stream};
 use torii_api_types::status::{
     ControlPlaneRole, ProblemCode, PropagationStatus, ReportedProblem, ServedState, WaitRequest,
 };
-use torii_auth::{Action, Identity};
+use torii_auth::{Action, Identity, Validity};
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::{Kind as _, Resource, ResourceKey, Revision, mesh_ca, registry};
+use torii_runtime::clock;
 use torii_status::{Change, ResourceScope, WriteKind};
 use torii_store::View;
 
@@ -258,6 +259,7 @@ impl Wait {
                 *write = WriteKind::Changed;
             }
         }
+        let is_rotation = resources.keys().any(|key| has_valid_next_ca(view, key));
         let scopes: Vec<_> = resources
             .into_values()
             .filter(|(resource, _)| permissions.can_read(resource))
@@ -281,12 +283,15 @@ impl Wait {
         if is_unknown {
             return None;
         }
-        Some(Change::new(
-            self.revision.0,
-            scopes,
-            known_problems.as_deref(),
-            *require_all_zones,
-        ))
+        Some(
+            Change::new(
+                self.revision.0,
+                scopes,
+                known_problems.as_deref(),
+                *require_all_zones,
+            )
+            .with_valid_next_ca(is_rotation),
+        )
     }
 }
 
@@ -302,4 +307,11 @@ fn is_updated_ca(view: &View, resource: &Resource) -> bool {
     let mesh = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok());
     let backend = mesh.as_ref().and_then(mesh_ca::enabled_backend);
     backend.is_some_and(|backend| mesh_ca::referenced_secrets(&key.mesh, backend).contains(key))
+}
+
+/// Returns whether a rotation is replacing the certificates in a Secret with ones that are valid now.
+fn has_valid_next_ca(view: &View, secret: &ResourceKey) -> bool {
+    view.get(&mesh_ca::next_secret(secret))
+        .and_then(|next| Validity::common_to_pem(&next.spec))
+        .is_some_and(|validity| validity.contains(clock::now()))
 }

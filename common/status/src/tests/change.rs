@@ -422,3 +422,21 @@ fn change_is_served_with_warning_while_proxy_waits_for_dns() {
         assert!(lines(&status).concat().contains("DNS lookup"), "{status:?}");
     }
 }
+
+#[test]
+fn expired_ca_does_not_block_rotation_to_valid_one() {
+    let ca = parse("{type: Secret, name: ca, data: YQ==}");
+    for (is_next_valid, state, done) in [
+        (true, Acknowledged, true),
+        (true, Pending, false),
+        (false, Acknowledged, false),
+    ] {
+        let mut zone = east_with_problem(error(ProblemCode::CredentialInvalid, &ca.key));
+        zone.proxies.push(sidecar("web", "default/web", state));
+        let reports = Reports::new([zone]);
+        let scopes = vec![(reports.scope(&ca).into_mesh_ca(), Changed)];
+        let change = Change::new(REVISION, scopes, None, false).with_valid_next_ca(is_next_valid);
+        let status = reports.judge(&change);
+        assert_eq!(status.done, done, "{status:?}");
+    }
+}
