@@ -12,6 +12,7 @@ pub mod ca_rotation;
 mod cluster;
 pub mod config;
 mod gateway_api;
+pub mod mesh_ca_rotation;
 mod metrics;
 mod ports;
 mod reconcilers;

@@ -43,6 +43,7 @@ use crate::bootstrap;
 use crate::ca_rotation;
 use crate::cluster::cluster_id;
 use crate::config::GlobalConfig;
+use crate::mesh_ca_rotation;
 use crate::metrics;
 use crate::ports::{self, GlobalPorts, GlobalRouters};
 use crate::reconcilers::acme;
@@ -329,6 +330,12 @@ pub async fn run(
     );
     tasks.spawn_loop("reconciler rollouts", rollouts);
     let evaluator = StatusEvaluator::new(Arc::<GlobalRouteState>::clone(&route_state));
+    let mesh_cas = mesh_ca_rotation::automatic::run(
+        store.clone(),
+        evaluator.clone(),
+        route_state.reconcile_status.clone(),
+    );
+    tasks.spawn_loop("mesh CA rotation", mesh_cas);
     let api = api.with_planner(torii_api::Planner::new(queries.clone()));
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));

@@ -33,7 +33,7 @@ impl ReconcileStatus {
     }
 
     /// Replaces the blocked work of one reconciler.
-    pub(crate) fn set_blocked(&self, reconciler: &'static str, reasons: Vec<BlockedReason>) {
+    pub fn set_blocked(&self, reconciler: &'static str, reasons: Vec<BlockedReason>) {
         metrics::set_blocked(reconciler, reasons.len());
         self.lock().insert(reconciler, reasons);
     }

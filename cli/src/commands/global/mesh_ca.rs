@@ -1,6 +1,5 @@
 //! `torii global mesh-ca` (decision 040).
 
-mod plan;
 mod secrets;
 
 use std::path::{Path, PathBuf};
@@ -13,13 +12,13 @@ use torii_auth::Validity;
 use torii_auth::mesh_ca;
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
+use torii_global::mesh_ca_rotation::{CaPem, Phase, advance, is_confirmed};
 use torii_resource::duration::DurationArg;
 
 use crate::commands::connect;
 use crate::commands::wait::Wait;
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
-use plan::{CaPem, Phase};
 use secrets::CaSecrets;
 
 const EXAMPLES: &str = "\
@@ -28,7 +27,7 @@ A rotation has three phases and fails no request:
   2. Proxies get certificates from the new CA.
   3. Proxies stop trusting the old CA.
 Each phase waits for every zone and proxy of the mesh. If one does not confirm it, the command lists it and exits with 3.
-Run the command again to resume.
+Run the command again to resume. A builtin CA also rotates by itself, after two thirds of its lifetime.
 
 Examples:
   torii global mesh-ca default                                                show the CA and the phase
@@ -126,17 +125,17 @@ impl MeshCaCommand {
             Ok::<_, Failure>(())
         };
         let mut force = self.force && stored.is_some();
-        match (stored, given) {
+        let target = match (stored, given) {
             (Some(stored), Some(given)) if stored != given => {
                 return Err(Failure::Other(
                     "a rotation to another CA is in progress; finish it first, without --cert-file"
                         .to_owned(),
                 ));
             }
-            (Some(_), _) => {}
+            (Some(stored), _) => stored,
             (None, given) => {
                 let next = given.map_or_else(|| self.generate(secrets), Ok)?;
-                let Some(first) = plan::advance(&current, &next) else {
+                let Some(first) = advance(&current, &next) else {
                     error::note("the mesh already has this CA", terminal);
                     return Ok(());
                 };
@@ -147,8 +146,9 @@ impl MeshCaCommand {
                     ));
                 }
                 write(&first, Some(&next)).await?;
+                next
             }
-        }
+        };
         while let (current, Some(next)) = secrets.read(client).await? {
             error::note(Phase::of(&current, Some(&next)).describe(), terminal);
             if std::mem::take(&mut force) {
@@ -163,10 +163,15 @@ impl MeshCaCommand {
             if secrets.read(client).await? != (current.clone(), Some(next.clone())) {
                 continue;
             }
-            match plan::advance(&current, &next) {
+            match advance(&current, &next) {
                 Some(step) => write(&step, None).await?,
                 None => secrets.delete_next(client).await?,
             }
+        }
+        if secrets.read(client).await?.0 != target {
+            return Err(Failure::Other(
+                "the rotation was undone; see `torii audit`, check the clocks, and run the command again".to_owned(),
+            ));
         }
         Ok(())
     }
@@ -185,8 +190,7 @@ impl MeshCaCommand {
         let mut result = wait
             .run(client, client.revision().await?, keys, terminal)
             .await;
-        // Unsettled means that a proxy of another mesh, which may trust this CA, is still pending.
-        result.status.done &= result.status.settled;
+        result.status.done = is_confirmed(&result.status);
         result.finish(false).map(drop).inspect_err(|_| {
             let advice = "the rotation is paused. Fix what is listed above, and run the command again. Delete a zone that is gone \
                           for good, or such a proxy with --context ZONE, or leave this phase with --force";
@@ -232,12 +236,8 @@ impl MeshCaCommand {
                 self.mesh
             )));
         };
-        let pair = mesh_ca::generate(&self.mesh, config.bits, config.validity, Timestamp::now());
-        let pair = pair.map_err(|error| Failure::Other(error.to_string()))?;
-        Ok(CaPem {
-            certificates: pair.certificate_pem,
-            key: pair.key_pem,
-        })
+        CaPem::generate(&self.mesh, config, Timestamp::now())
+            .map_err(|error| Failure::Other(error.to_string()))
     }
 }
 

@@ -94,3 +94,27 @@ async fn rotation_waits_for_disconnected_zone_and_resumes() {
     );
     deployment.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_builtin_ca_rotates_by_itself() {
+    let deployment = LocalDeployment::start(without_envoy().nodes(1))
+        .await
+        .unwrap();
+    let short_lived = MESH.replace("builtin", "builtin, conf: {caCert: {expiration: 1s}}");
+    for mesh in [short_lived.as_str(), MESH] {
+        deployment.torii(&["apply", "-f", "-"], mesh).await.unwrap();
+    }
+    let tomorrow = jiff::Timestamp::now() + Duration::from_secs(86_400);
+    torii_local::wait_until("the CA is replaced", Duration::from_secs(120), || async {
+        let show = ["global", "mesh-ca", "default", "-o", "json"];
+        let output = deployment.torii(&show, "").await.unwrap();
+        let report: serde_json::Value = serde_json::from_str(&output).unwrap();
+        let expiry: jiff::Timestamp = report["expiresAt"].as_str().unwrap().parse().unwrap();
+        (report["phase"] == "Idle" && expiry > tomorrow)
+            .then_some(())
+            .ok_or(output)
+    })
+    .await
+    .unwrap();
+    deployment.stop().await;
+}

@@ -315,3 +315,32 @@ fn has_valid_next_ca(view: &View, secret: &ResourceKey) -> bool {
         .and_then(|next| Validity::common_to_pem(&next.spec))
         .is_some_and(|validity| validity.contains(clock::now()))
 }
+
+impl StatusEvaluator {
+    /// Evaluates once what `--wait` does for the stored Secrets of a mesh's CA. Returns `None` while
+    /// the control plane waits for its first reports. Blocks during another reader's evaluation.
+    pub fn mesh_ca_propagation(&self, secrets: &[Arc<Resource>]) -> Option<PropagationStatus> {
+        let revision = secrets
+            .iter()
+            .map(|secret| secret.modified.revision)
+            .max()?;
+        self.evaluate(|evaluated| {
+            if evaluated.is_starting {
+                return None;
+            }
+            let evidence = evaluated.tracker.evidence();
+            let scopes = secrets.iter().map(|secret| {
+                (
+                    ResourceScope::new(secret, evidence.role()).into_mesh_ca(),
+                    WriteKind::Changed,
+                )
+            });
+            let is_rotation = secrets
+                .iter()
+                .any(|secret| has_valid_next_ca(&evaluated.view, &secret.key));
+            let change = Change::new(revision.0, scopes.collect(), None, false)
+                .with_valid_next_ca(is_rotation);
+            Some(change.evaluate(evidence, &[], |_| false))
+        })
+    }
+}

@@ -5,13 +5,13 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use torii_client::RestClient;
+use torii_global::mesh_ca_rotation::CaPem;
 use torii_resource::format::universal;
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::mesh_ca::{self, BuiltinCaConfig, CaDataSource};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey, Stamp};
 
-use super::plan::CaPem;
 use crate::error::Failure;
 
 /// The Secrets of a mesh's enabled CA.

@@ -1,18 +1,63 @@
 //! The steps of a mesh CA's rotation. They follow from the Secrets alone, so any run can resume it.
+//! `torii global mesh-ca --rotate` takes them over REST, and `automatic` on the leader (decision 040).
 
+pub(crate) mod automatic;
+
+use std::fmt;
+
+use jiff::Timestamp;
 use serde::Serialize;
+use torii_api_types::status::PropagationStatus;
+use torii_auth::mesh_ca::{self, MeshCaError};
+use torii_resource::mesh_ca::BuiltinCaConfig;
 
 /// A CA as PEM text.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct CaPem {
+pub struct CaPem {
     /// The first certificate signs, and proxies trust all of them.
-    pub(super) certificates: String,
-    pub(super) key: String,
+    pub certificates: String,
+    /// The private key of the first certificate.
+    pub key: String,
+}
+
+impl fmt::Debug for CaPem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CaPem(…)")
+    }
+}
+
+impl CaPem {
+    /// Generates a builtin CA, which can take seconds of CPU time.
+    ///
+    /// # Errors
+    /// See [`mesh_ca::generate`].
+    pub fn generate(
+        mesh: &str,
+        config: BuiltinCaConfig,
+        now: Timestamp,
+    ) -> Result<Self, MeshCaError> {
+        let pair = mesh_ca::generate(mesh, config.bits, config.validity, now)?;
+        Ok(Self {
+            certificates: pair.certificate_pem,
+            key: pair.key_pem,
+        })
+    }
+
+    /// Returns the certificates that are not those of `next`.
+    fn certificates_without(&self, next: &Self) -> String {
+        self.certificates.replace(next.certificates.trim(), "")
+    }
+}
+
+/// Returns whether the next step may follow a write of the CA with this status. Unsettled means that
+/// a proxy of another mesh, which may trust this CA, is still pending.
+pub fn is_confirmed(status: &PropagationStatus) -> bool {
+    status.done && status.settled
 }
 
 /// How far a rotation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) enum Phase {
+pub enum Phase {
     /// There is no rotation.
     Idle,
     /// Proxies trust both CAs, and the old one signs.
@@ -24,7 +69,8 @@ pub(super) enum Phase {
 }
 
 impl Phase {
-    pub(super) fn of(current: &CaPem, next: Option<&CaPem>) -> Self {
+    /// Returns the phase of a mesh that uses `current` and is rotating to `next`.
+    pub fn of(current: &CaPem, next: Option<&CaPem>) -> Self {
         match next {
             None => Self::Idle,
             Some(next) if current.key != next.key => Self::Trust,
@@ -33,7 +79,8 @@ impl Phase {
         }
     }
 
-    pub(super) const fn describe(self) -> &'static str {
+    /// Describes the phase for an operator.
+    pub const fn describe(self) -> &'static str {
         match self {
             Self::Idle => "no rotation is in progress",
             Self::Trust => "phase 1 of 3: proxies learn to trust the new CA",
@@ -44,9 +91,9 @@ impl Phase {
 }
 
 /// Returns the mesh's CA after one more step toward `next`, or `None` if it is `next`.
-pub(super) fn advance(current: &CaPem, next: &CaPem) -> Option<CaPem> {
+pub fn advance(current: &CaPem, next: &CaPem) -> Option<CaPem> {
     let new = next.certificates.trim();
-    let old = current.certificates.replace(new, "");
+    let old = current.certificates_without(next);
     let (certificates, key) = if !current.certificates.contains(new) {
         // This is also the way on if somebody has put the old Secrets back.
         (format!("{}\n{new}\n", old.trim()), &current.key)
