@@ -8,14 +8,6 @@
 #
 # `history` must show the failure, or else the run fails.
 
-N4:
-  summary: After a rotation of the control plane's CA, `torii run` no longer applies its files.
-  symptoms:
-    - {checks: [change-refused, no-recovery], when: [files, "*rotate ca"]}
-  history:
-    options: [files]
-    steps: [rotate ca, recover, kill global, recover, set-backend shop admin second, apply]
-
 D2:
   summary: Neither a plan nor a rollout notices that the health endpoint fails.
   symptoms:

@@ -1,6 +1,7 @@
 //! `torii run`: everything that one host runs, as one service. Each part is the ordinary command in a
 //! child process (decision 042).
 
+mod admin;
 mod files;
 pub(super) mod gateways;
 mod host;
@@ -30,7 +31,7 @@ use crate::output::{Terminal, error, print};
 use files::Source;
 use gateways::Proxies;
 use host::{DataDir, Host, Role, TOKEN_FILE};
-use processes::{Processes, keep_running};
+use processes::{Processes, RESTART_DELAY, keep_running};
 use site::SiteArgs;
 
 /// Lifetime of the tokens of zones and proxies, which renew them.
@@ -311,11 +312,14 @@ impl Service {
     ) -> Result<Infallible, Failure> {
         let serve = async {
             proxies.start_saved()?;
-            let client = self.processes.zone_client().await?;
+            let admin = self.processes.zone_admin().await?;
             if matches!(self.host.role, Role::Joined(_)) {
                 error::note(&format!("{} is ready", self.host.role), self.terminal);
             }
-            Ok(proxies.follow(&client).await)
+            tokio::select! {
+                never = proxies.follow(&admin) => Ok(never),
+                never = admin.renew_periodically(self.terminal) => Ok(never),
+            }
         };
         tokio::select! {
             never = self.supervise(zone) => never,
@@ -325,7 +329,15 @@ impl Service {
 
     /// Does what needs the global control plane: issues the zone's token, and applies the resources.
     async fn manage(&self, zone: &str, source: Option<&Source>) -> Result<Infallible, Failure> {
-        let client = self.processes.global_client().await?;
+        let admin = self.processes.global_admin().await?;
+        // The gateways must keep running if the token cannot be renewed.
+        let client = loop {
+            match admin.client().await {
+                Ok(client) => break client,
+                Err(failure) => error::warn(&format!("{failure}; trying again"), self.terminal),
+            }
+            tokio::time::sleep(RESTART_DELAY.1).await;
+        };
         // The previous token may have expired while the host was off.
         match client.issue_zone_token(&zone_token_request(zone)).await {
             Ok(token) => self.processes.dir.write(TOKEN_FILE, &token)?,
@@ -336,9 +348,15 @@ impl Service {
             }
         }
         self.print_console(&client).await?;
-        match source {
-            Some(source) => source.follow(&client, self.terminal).await,
-            None => std::future::pending().await,
+        let follow = async {
+            match source {
+                Some(source) => source.follow(&admin, self.terminal).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            failed = Box::pin(follow) => failed,
+            never = admin.renew_periodically(self.terminal) => Ok(never),
         }
     }
 

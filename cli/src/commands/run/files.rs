@@ -14,6 +14,7 @@ use torii_client::{BatchResponse, RestClient};
 use torii_resource::duration::DurationArg;
 use torii_resource::format;
 
+use super::admin::LocalAdmin;
 use super::gateways::WantedProxy;
 use super::host::DataDir;
 use super::ports;
@@ -101,7 +102,7 @@ impl Source {
     /// Applies the resources now and after every change. A failure leaves the stored ones as they are.
     pub(super) async fn follow(
         &self,
-        client: &RestClient,
+        admin: &LocalAdmin,
         terminal: Terminal,
     ) -> Result<Infallible, Failure> {
         let events = Inotify::init().and_then(|inotify| inotify.into_event_stream(vec![0; 4096]));
@@ -111,8 +112,10 @@ impl Source {
             let content = self.watch(&events, terminal);
             let work = async {
                 loop {
-                    match self.apply(client, terminal).await {
-                        Ok(Some(applied)) => break self.report(client, &applied, terminal).await,
+                    match self.apply(admin, terminal).await {
+                        Ok(Some((client, applied))) => {
+                            break self.report(&client, &applied, terminal).await;
+                        }
                         Ok(None) => break,
                         Err(failure) if reported.as_ref() == Some(&failure.to_string()) => {}
                         Err(failure) => {
@@ -162,9 +165,9 @@ impl Source {
 
     async fn apply(
         &self,
-        client: &RestClient,
+        admin: &LocalAdmin,
         terminal: Terminal,
-    ) -> Result<Option<BatchResponse>, Failure> {
+    ) -> Result<Option<(RestClient, BatchResponse)>, Failure> {
         let batch = self.batch();
         let manifests = match self {
             Self::Site(site, dir) => Manifests::from_text(site.resources(dir)?)?,
@@ -179,10 +182,9 @@ impl Source {
             }
             Self::Files(_) => batch.read(terminal)?,
         };
-        batch
-            .send(client, &manifests, false, terminal)
-            .await
-            .map(Some)
+        let client = admin.client().await?;
+        let applied = batch.send(&client, &manifests, false, terminal).await?;
+        Ok(Some((client, applied)))
     }
 
     /// Prints the changes, and then whether they are served.

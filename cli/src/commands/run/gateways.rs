@@ -23,6 +23,7 @@ use torii_resource::tags::{ANY, MESH, SERVICE};
 use torii_runtime::{Backoff, clock};
 
 use super::TOKEN_LIFETIME;
+use super::admin::LocalAdmin;
 use super::host::TOKEN_FILE;
 use super::processes::{Processes, RESTART_DELAY, keep_running};
 use crate::error::Failure;
@@ -257,7 +258,7 @@ impl<'a> Proxies<'a> {
     }
 
     /// Starts and stops proxies as the zone's gateways change.
-    pub(super) async fn follow(&mut self, zone: &RestClient) -> Infallible {
+    pub(super) async fn follow(&mut self, zone: &LocalAdmin) -> Infallible {
         let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
         loop {
             let started = std::time::Instant::now();
@@ -273,7 +274,8 @@ impl<'a> Proxies<'a> {
     }
 
     /// Brings the proxies up to date, and waits until a gateway changes.
-    async fn update(&mut self, zone: &RestClient) -> Result<(), Failure> {
+    async fn update(&mut self, admin: &LocalAdmin) -> Result<(), Failure> {
+        let zone = &admin.client().await?;
         let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
         let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
         gateways.extend(zone.list(kinds[1], None).await?);
@@ -309,7 +311,9 @@ impl<'a> Proxies<'a> {
     async fn provide(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
         let (dir, file) = (&self.processes.dir, proxy.file(TOKEN_FILE));
         let saved = fs::read_to_string(dir.file(&file)).unwrap_or_default();
-        if torii_auth::token::expiry(&saved).is_none_or(|expiry| expiry <= clock::now()) {
+        if torii_auth::Validity::from_token(&saved)
+            .is_none_or(|validity| !validity.contains(clock::now()))
+        {
             dir.write(
                 &file,
                 &zone.issue_dataplane_token(&proxy.token_request()).await?,

@@ -5,8 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use torii_client::context::{Context, ContextError, ContextFile, ControlPlaneTarget};
-use torii_client::{ConnectVia, RestClient};
+use torii_client::context::{Context, ContextError, ContextFile};
 use torii_global::config::{API_PORT, DIAGNOSTICS_PORT, KDS_PORT};
 use torii_local::{HttpProbe, Server, wait_until};
 use torii_runtime::Backoff;
@@ -14,6 +13,7 @@ use torii_runtime::process::Launcher;
 use torii_runtime::settings::loopback;
 use torii_zone::config::DATAPLANE_PORT;
 
+use super::admin::LocalAdmin;
 use super::gateways::GatewayProxy;
 use super::host::{CA_FILE, DataDir, Host, Role, TOKEN_FILE};
 use super::ports::{ZONE_API_PORT, ZONE_DIAGNOSTICS_PORT};
@@ -163,17 +163,24 @@ impl Processes {
         Vec::from_iter(hosts.map(|host| format!("{scheme}://{host}:{port}"))).join(",")
     }
 
-    /// Waits until the global node is ready, and returns an administrator's client.
-    pub(super) async fn global_client(&self) -> Result<RestClient, Failure> {
-        self.client("global", DIAGNOSTICS_PORT).await
+    /// Waits until the global node is ready, and returns an administrator's access.
+    pub(super) async fn global_admin(&self) -> Result<LocalAdmin, Failure> {
+        self.admin("global", "global/node/ca.crt", DIAGNOSTICS_PORT)
+            .await
     }
 
-    /// Like [`Self::global_client`], for the zone.
-    pub(super) async fn zone_client(&self) -> Result<RestClient, Failure> {
-        self.client("zone", ZONE_DIAGNOSTICS_PORT).await
+    /// Like [`Self::global_admin`], for the zone.
+    pub(super) async fn zone_admin(&self) -> Result<LocalAdmin, Failure> {
+        self.admin("zone", "zone/ca.crt", ZONE_DIAGNOSTICS_PORT)
+            .await
     }
 
-    async fn client(&self, part: &str, ready_port: u16) -> Result<RestClient, Failure> {
+    async fn admin(
+        &self,
+        part: &str,
+        ca_file: &str,
+        ready_port: u16,
+    ) -> Result<LocalAdmin, Failure> {
         let file = self.dir.file(part).join("context.yaml");
         let ready = SocketAddr::new(loopback(self.address), ready_port);
         let (probe, ready) = (HttpProbe::new(), format!("http://{ready}/ready"));
@@ -186,8 +193,11 @@ impl Processes {
                 .ok_or_else(String::new)
         })
         .await?;
-        let target = ControlPlaneTarget::from_context(&load_context(&file)?, &file)?;
-        Ok(RestClient::via(&target, &ConnectVia::Direct)?)
+        Ok(LocalAdmin {
+            dir: self.dir.file(part),
+            ca_file: self.dir.file(ca_file),
+            user_context: self.context.clone(),
+        })
     }
 
     /// Like [`DataDir::remove_if_unused`], and also removes the user's context of the removed node.
@@ -233,7 +243,7 @@ impl Processes {
     }
 }
 
-fn load_context(file: &Path) -> Result<Context, ContextError> {
+pub(super) fn load_context(file: &Path) -> Result<Context, ContextError> {
     Ok(ContextFile::load(file)?.select(None, file)?.1.clone())
 }
 
