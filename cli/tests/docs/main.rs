@@ -2,4 +2,5 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and their helpers may panic")]
 
+mod credentials;
 mod reference;
