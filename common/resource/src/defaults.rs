@@ -114,6 +114,11 @@ pub fn is_default_route(key: &ResourceKey, spec: &kuma::TrafficRoute) -> bool {
     has_default_name(ROUTE_PREFIX, key) && *spec == traffic_route()
 }
 
+/// Returns whether a Timeout has the name of the one that is created with its mesh.
+pub fn is_default_timeout_name(key: &ResourceKey) -> bool {
+    has_default_name(TIMEOUT_PREFIX, key)
+}
+
 /// Returns whether this is the unmodified TrafficPermission that Torii created with the mesh. An
 /// equal one that was applied, or imported from Kuma, is not.
 pub fn is_default_permission(policy: &crate::policy::Policy<TrafficPermission>) -> bool {

@@ -80,6 +80,9 @@ pub struct HttpSettings {
     pub server_header: Option<&'static str>,
     /// Whether responses are compressed with gzip for the clients that accept it.
     pub compression: bool,
+    /// Whether the defaults are those of a Gateway, which passes on all valid traffic, instead of Kuma's.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_transparent: bool,
 }
 
 impl Gateway {

@@ -264,7 +264,7 @@ pub struct CorsFilter {
 #[serde(default, rename_all = "camelCase")]
 pub struct RouteTimeouts {
     /// Time from the request to the end of the response, including retries, such as `30s`. `0s`
-    /// disables it. Defaults to that of a policy, or else 15s.
+    /// disables it. Defaults to that of a policy, or else to no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
     /// The same for each attempt. By default, only `request` applies.

@@ -48,7 +48,8 @@ pub struct MeshTimeoutConf {
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshTimeoutHttp {
     /// Time from the end of a request to the end of its response, including retries. Defaults to
-    /// 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a
+    /// 15s in `to`, except on a Gateway, and is unlimited in `rules`.
+    /// On a gateway's listener, the time to receive a
     /// request.
     pub request_timeout: Option<GoDuration>,
     /// Time that a request may go without data. Defaults to 30m. In `rules`, defaults to 1h on a

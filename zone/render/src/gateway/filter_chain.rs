@@ -48,6 +48,9 @@ const HEADERS_TIMEOUT_MILLIS: u32 = 10_000;
 /// connections for up to 15 minutes (Google 10, Cloudflare 15). If the gateway closed first, some
 /// of their requests would be reset.
 const IDLE_TIMEOUT_MILLIS: u32 = 960_000;
+/// Time for an HTTP/2 client to read the buffered end of a response, which is at most one stream
+/// window. Progress does not extend it, and Envoy would use the listener's stream idle timeout.
+const FLUSH_TIMEOUT_MILLIS: u32 = 300_000;
 /// Maximum number of request headers. Over HTTP/2 each cookie is a header, and Chromium keeps up to
 /// 180 per site. Half of a sidecar's limit, which leaves room for the headers that proxies add.
 const MAX_HEADER_COUNT: u32 = http::MAX_HEADER_COUNT / 2;
@@ -81,6 +84,9 @@ pub(super) fn http(
         None => manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough),
     }
     client::apply(&chain.client, downstream, &mut manager);
+    if context.gateway.http.is_transparent {
+        manager.stream_flush_timeout = wire::millis(FLUSH_TIMEOUT_MILLIS);
+    }
     if context.is_quic {
         manager.set_codec_type(CodecType::Http3);
         manager.http3_protocol_options = Some(Http3ProtocolOptions::default());

@@ -8,12 +8,14 @@ use torii_ir::HttpSettings;
 const MESH_GATEWAY: HttpSettings = HttpSettings {
     server_header: Some("Kuma Gateway"),
     compression: true,
+    is_transparent: false,
 };
 
 /// Responses change only as routes specify, which includes their Server header.
 const GATEWAY_API: HttpSettings = HttpSettings {
     server_header: None,
     compression: false,
+    is_transparent: true,
 };
 
 pub(super) fn translate(view: &GatewayGroupView) -> HttpSettings {

@@ -7,6 +7,7 @@ pub(crate) mod mesh;
 use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
 use torii_resource::Kind as _;
+use torii_resource::defaults;
 use torii_resource::kinds::mesh_timeout::MeshTimeoutConf;
 use torii_resource::kinds::{MeshTimeout, Timeout};
 use torii_resource::tags::Tags;
@@ -76,9 +77,11 @@ fn legacy_for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Ti
     let is_for_http = source.is_none_or(|source| source.field.starts_with("conf.http."));
     if protocol != Protocol::Grpc {
         legacy::report_unused_grpc_section(&layers, context.xds_name, report);
-    } else if context.rule.is_some() && is_for_http {
-        // The stream of a GRPCRoute is one request. Neither the default nor the `http` section of a
-        // Timeout, which the default policy of every mesh has, may end it.
+    }
+    // The stream of a GRPCRoute is one request, which the `http` section of a Timeout must not end.
+    let is_grpc_stream = protocol == Protocol::Grpc && is_for_http;
+    // On a Gateway, only a timeout that a user chose ends a response that makes progress.
+    if context.rule.is_some() && (is_grpc_stream || is_mesh_default(&timeouts.request)) {
         timeouts.request = Sourced {
             value: Duration::ZERO,
             source: None,
@@ -217,4 +220,11 @@ fn repeats_default(request: &Sourced<Duration>) -> bool {
     let source = request.source.as_ref();
     source.is_some_and(|source| source.resource.kind == Timeout::DESCRIPTOR.name)
         && request.value == Timeouts::for_gateway(&[], Protocol::Http).request.value
+}
+
+/// Returns whether a request timeout is the built-in one, or the unchanged one of a new mesh.
+fn is_mesh_default(request: &Sourced<Duration>) -> bool {
+    request.source.as_ref().is_none_or(|source| {
+        defaults::is_default_timeout_name(&source.resource.key()) && repeats_default(request)
+    })
 }

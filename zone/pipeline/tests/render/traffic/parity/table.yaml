@@ -3,10 +3,19 @@ sections:
 - title: Timeouts
   rows:
   - name: A request times out after 15 s.
-    defaults: ['Timeouts: Request timeout', 'Gateway API: Request timeout of an HTTPRoute', 'Retries: Per-try timeout']
+    defaults: ['Timeouts: Request timeout', 'Gateway API: Request timeout of an HTTPRoute', 'Gateway API: End of a response', 'Retries: Per-try timeout']
     expect:
       config: {route.timeout: 15s, perTryTimeout: null}
       requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 15000': 1}}]
+    differs:
+      HTTPRoute:
+        reason: Only silence has a limit, so downloads and event streams are not cut. MeshGateways keep Kuma's default.
+        expect:
+          config: {route.timeout: 0s, perTryTimeout: null, streamFlushTimeout: 300s}
+          requests: [{send: GET $PATH, status: 200, backend: {x-envoy-expected-rq-timeout-ms: 0}}]
+  - name: A Timeout of 15 s that a user wrote applies.
+    given: {resources: [{type: Timeout, conf: {http: {requestTimeout: 15s}}}]}
+    expect: {config: {route.timeout: 15s}}
   - name: An idle request ends after 30 min.
     defaults: ['Timeouts: Idle request', 'Gateway API: Idle request']
     expect: {config: {route.idleTimeout: 1800s}}
