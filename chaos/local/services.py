@@ -99,7 +99,8 @@ class Server(http.server.ThreadingHTTPServer):
 
     def respond(self, request, size):
         headers = {name.lower(): value for name, value in request.headers.items()}
-        echo = {"path": request.path, "method": request.command, "headers": headers, "size": size, "port": self.server_port}
+        # `request.path` has its leading slashes merged.
+        echo = {"path": request.requestline.split()[1], "method": request.command, "headers": headers, "size": size, "port": self.server_port}
         self.requests.append(echo)
         match request.path.split("/")[-1]:
             case "unavailable":

@@ -31,6 +31,29 @@ pub fn encode_segment(text: &str) -> String {
 /// # Errors
 /// Returns the reason if Envoy would reject the path with 400.
 pub fn normalize(target: &str) -> Result<NormalizedPath, &'static str> {
+    normalize_with(
+        target,
+        Slashes {
+            unescape: true,
+            merge: true,
+        },
+    )
+}
+
+/// The optional steps of normalization.
+#[derive(Clone, Copy, Debug)]
+pub struct Slashes {
+    /// Whether `%2F` and `%5C` become `/`.
+    pub unescape: bool,
+    /// Whether `//` becomes `/`.
+    pub merge: bool,
+}
+
+/// Like [`normalize`], for a listener that may keep escaped or repeated slashes.
+///
+/// # Errors
+/// Returns the reason if Envoy would reject the path with 400.
+pub fn normalize_with(target: &str, slashes: Slashes) -> Result<NormalizedPath, &'static str> {
     if target.bytes().any(|b| b <= b' ' || b >= 0x7f || b == b'#') {
         return Err("the path contains a character that must be percent-encoded (%XX)");
     }
@@ -39,10 +62,18 @@ pub fn normalize(target: &str) -> Result<NormalizedPath, &'static str> {
     }
     let end = target.find('?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
-    let unescaped = unescape_slashes(path);
+    let unescaped = if slashes.unescape {
+        unescape_slashes(path)
+    } else {
+        path.to_owned()
+    };
     let redirect = unescaped.len() != path.len();
-    let decoded = decode(&unescaped)?;
-    let path = merge_slashes(&remove_dot_segments(&decoded)) + query;
+    let decoded = decode(&strip_dot_parameters(&unescaped))?;
+    let mut path = remove_dot_segments(&decoded);
+    if slashes.merge {
+        path = merge_slashes(&path);
+    }
+    path.push_str(query);
     Ok(NormalizedPath { path, redirect })
 }
 
@@ -50,7 +81,18 @@ pub fn normalize(target: &str) -> Result<NormalizedPath, &'static str> {
 /// `None` if Envoy would reject the path.
 pub fn resolve_dot_segments(target: &str) -> Option<String> {
     let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
-    Some(remove_dot_segments(&decode(path).ok()?) + query)
+    Some(remove_dot_segments(&decode(&strip_dot_parameters(path)).ok()?) + query)
+}
+
+/// Envoy reads a dot segment with parameters as a dot segment.
+fn strip_dot_parameters(path: &str) -> String {
+    let segments = path
+        .split('/')
+        .map(|segment| match segment.split_once(';') {
+            Some((dots @ ("." | ".."), _)) => dots,
+            _ => segment,
+        });
+    segments.collect::<Vec<_>>().join("/")
 }
 
 fn unescape_slashes(path: &str) -> String {
@@ -168,6 +210,7 @@ mod tests {
             ("/", "/"),
             ("//a/./b/../c", "/a/c"),
             ("/a/..", "/"),
+            ("/a/b/..;x=1/c", "/a/c"),
             ("/a/.", "/a/"),
             ("/../a", "/a"),
             ("/%2e%2E/a", "/a"),

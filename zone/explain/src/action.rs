@@ -120,6 +120,7 @@ impl MatchedRoute<'_> {
             value: tags.map(ToString::to_string),
         }];
         header_mutation::apply(&request_edits, headers);
+        self.remove_aliases(headers, notes);
         let own = self.first_backend_edits();
         let own = own.map_or(&self.route.rule.request, |edits| &edits.request);
         for edits in [&self.host.request, own] {
@@ -169,6 +170,19 @@ impl MatchedRoute<'_> {
             response_edits: self.response_edits(headers),
             headers: headers.lines().map(header_line).collect(),
             request_edits,
+        }
+    }
+
+    fn remove_aliases(&self, headers: &mut Headers, notes: &mut Vec<String>) {
+        if !self.host.guards.removes_aliases {
+            return;
+        }
+        let of_rule = ir::edge::header_alias::of_rule(&self.route.rule);
+        for name in of_rule.union(&self.host.guards.removed_headers) {
+            if !headers.values(name).is_empty() {
+                headers.remove(name);
+                notes.push(format!("header {name} is removed, because a backend could read it as one that a route or policy relies on"));
+            }
         }
     }
 

@@ -229,10 +229,12 @@ fn describe_client(settings: &ClientSettings) -> String {
         format!("{by} from {}", list(&proxies.sources, ", "))
     });
     let slashes = settings.escaped_slashes.map(|slashes| match slashes {
+        EscapedSlashes::Redirect => "redirects escaped slashes",
         EscapedSlashes::Keep => "keeps escaped slashes",
         EscapedSlashes::Reject => "rejects escaped slashes",
     });
     let underscores = settings.underscores.map(|underscores| match underscores {
+        Underscores::Reject => "rejects headers with underscores",
         Underscores::Drop => "drops headers with underscores",
         Underscores::Allow => "allows headers with underscores",
     });
@@ -242,6 +244,21 @@ fn describe_client(settings: &ClientSettings) -> String {
     let parts = [
         trusted.as_deref(),
         slashes,
+        settings.merges_slashes.map(|merges| {
+            if merges {
+                "merges slashes"
+            } else {
+                "keeps repeated slashes"
+            }
+        }),
+        settings.rejects_ambiguous_paths.map(|rejects| {
+            if rejects {
+                "rejects ambiguous paths"
+            } else {
+                "allows ambiguous paths"
+            }
+        }),
+        settings.upgrades.as_ref().map(|_| "sets the upgrades"),
         underscores,
         size.as_deref(),
         settings

@@ -167,7 +167,8 @@ fn evaluate_request<'a>(
     explanation: &mut Explanation,
     reached: &mut Reached<'a>,
 ) -> RequestOutcome {
-    let mut headers = match normalize::normalize_request(request, &chain.client) {
+    let rules = chain.client.request_rules(gateway.http);
+    let mut headers = match normalize::normalize_request(request, &rules) {
         Ok(headers) => headers,
         Err(reply) => return RequestOutcome::Answered(reply),
     };
@@ -198,11 +199,13 @@ fn evaluate_request<'a>(
     explanation
         .notes
         .extend(faults.map(|faults| format!("faults for every request: {faults}")));
-    // Challenges, the health endpoint and the paths of logins come before the host's other routes.
+    // Challenges, the health endpoint, the guard and the paths of logins come before the host's other routes.
     let challenge = edge::challenge_reply(host, &headers);
     let health = HealthCheck::of(host, &headers).filter(|_| challenge.is_none());
-    reached.health = health.filter(|_| normalize::reject_upgrade(request).is_none());
-    let own_reply = challenge.or_else(|| Some(health?.reply(gateway, |_, _| false)));
+    reached.health = health.filter(|_| normalize::reject_upgrade(request, &rules).is_none());
+    let own_reply = challenge
+        .or_else(|| Some(health?.reply(gateway, |_, _| false)))
+        .or_else(|| normalize::reject_ambiguous_path(host, &headers));
     let login = host
         .login_paths()
         .get(query::without(&headers.path))
@@ -217,7 +220,7 @@ fn evaluate_request<'a>(
     };
     let has_catch_all = !host.faults.is_empty() || *host.policies != ir::HttpPolicies::default();
     let is_routed = has_own_route || has_catch_all || route.is_some();
-    if let Some(reply) = normalize::reject_upgrade(request)
+    if let Some(reply) = normalize::reject_upgrade(request, &rules)
         .filter(|_| is_routed)
         .or(own_reply)
     {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use torii_api_types::explain::GatewayRequest;
+use torii_ir::edge::header_alias;
 
 /// Headers whose repeated values Envoy joins with commas. All other headers keep separate lines
 /// (observed with Envoy 1.40).
@@ -94,6 +95,13 @@ impl Headers {
     pub(crate) fn remove(&mut self, name: &str) {
         let name = to_lowercase(name);
         self.fields.retain(|(existing, _)| *existing != name);
+    }
+
+    /// Removes all values of a header and of its aliases.
+    pub(crate) fn remove_with_aliases(&mut self, name: &str) {
+        let dashed = header_alias::canonical(name);
+        self.fields
+            .retain(|(existing, _)| header_alias::canonical(existing) != dashed);
     }
 
     /// Returns all header lines except the pseudo-headers.

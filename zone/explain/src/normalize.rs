@@ -3,10 +3,12 @@
 
 use torii_api_types::explain::LocalReply;
 use torii_api_types::explain::{GatewayRequest, host_and_port};
-use torii_ir::edge::{ClientSettings, EscapedSlashes, Underscores};
-use torii_resource::http_path::{self, NormalizedPath};
+use torii_ir::VirtualHost;
+use torii_ir::edge::{EscapedSlashes, PathGuard, RequestRules, Underscores, header_alias};
+use torii_resource::http_path::{self, NormalizedPath, Slashes};
 
 use crate::headers::Headers;
+use crate::query;
 
 /// Methods that Envoy's HTTP/1 parser accepts. Others get a 400 response (HTTP/2 accepts any
 /// method).
@@ -26,14 +28,14 @@ const HOP_BY_HOP_HEADERS: [&str; 4] = [
 /// redirects the request.
 pub(crate) fn normalize_request(
     request: &GatewayRequest,
-    settings: &ClientSettings,
+    rules: &RequestRules<'_>,
 ) -> Result<Headers, LocalReply> {
     let reject = |reason: &str| Err(LocalReply::by_envoy(400, reason));
     if !METHODS.split(' ').any(|method| method == request.method) {
         return reject("unknown HTTP/1.1 method");
     }
     for (name, value) in &request.headers {
-        if let Some(reason) = header_error(name, value, settings) {
+        if let Some(reason) = header_error(name, value, rules) {
             return reject(&format!("header {name}: {reason}"));
         }
     }
@@ -47,7 +49,7 @@ pub(crate) fn normalize_request(
         let reason = "gateway routes do not match requests without a path";
         return Err(LocalReply::by_envoy(404, reason));
     }
-    let canonical = match normalize_path(&request.target, settings.escaped_slashes) {
+    let canonical = match normalize_path(&request.target, rules) {
         Ok(canonical) => canonical,
         Err(reason) => return reject(reason),
     };
@@ -62,7 +64,8 @@ pub(crate) fn normalize_request(
     let upgrade = upgrade_protocol(request);
     let mut headers = Headers::from_request(request, canonical.path);
     for (name, value) in &request.headers {
-        let is_dropped = name.contains('_') && settings.underscores == Some(Underscores::Drop);
+        let is_dropped = name.contains('_')
+            && (rules.underscores == Underscores::Drop || header_alias::is_of_proxy(name));
         if !is_dropped && is_forwarded(name, value, upgrade.is_some()) {
             headers.add(name, value.trim_matches([' ', '\t']));
         }
@@ -72,37 +75,37 @@ pub(crate) fn normalize_request(
     Ok(headers)
 }
 
-fn normalize_path(
-    target: &str,
-    slashes: Option<EscapedSlashes>,
-) -> Result<NormalizedPath, &'static str> {
-    let normalized = http_path::normalize(target)?;
-    match slashes.filter(|_| normalized.redirect) {
-        None => Ok(normalized),
-        Some(EscapedSlashes::Reject) => {
-            Err("the path contains escaped slashes, which the ClientTrafficPolicy rejects")
-        }
-        Some(EscapedSlashes::Keep) => {
-            // Normalization keeps `%25`, so escaping these once more hides them from it.
-            let hidden = ["%25", "%2F", "%2f", "%5C", "%5c"]
-                .into_iter()
-                .fold(target.to_owned(), |path, escape| {
-                    path.replace(escape, &escape.replace('%', "%25"))
-                });
-            let path = http_path::normalize(&hidden)?.path.replace("%25", "%");
-            Ok(NormalizedPath {
-                path,
-                redirect: false,
-            })
-        }
+fn normalize_path(target: &str, rules: &RequestRules<'_>) -> Result<NormalizedPath, &'static str> {
+    let slashes = Slashes {
+        unescape: rules.escaped_slashes != EscapedSlashes::Keep,
+        merge: rules.merges_slashes,
+    };
+    let normalized = http_path::normalize_with(target, slashes)?;
+    if normalized.redirect && rules.escaped_slashes == EscapedSlashes::Reject {
+        return Err("the path contains escaped slashes, which the ClientTrafficPolicy rejects");
     }
+    Ok(normalized)
 }
 
 /// Returns the reply to a request for an unsupported upgrade. Envoy sends it only if a route matches.
-pub(crate) fn reject_upgrade(request: &GatewayRequest) -> Option<LocalReply> {
-    upgrade_protocol(request)
-        .filter(|kind| !kind.eq_ignore_ascii_case("websocket"))
-        .map(|_| LocalReply::by_envoy(403, "upgrades other than websocket are not enabled"))
+pub(crate) fn reject_upgrade(
+    request: &GatewayRequest,
+    rules: &RequestRules<'_>,
+) -> Option<LocalReply> {
+    let protocol = upgrade_protocol(request)?.to_ascii_lowercase();
+    if rules.upgrades.contains(&protocol.as_str()) {
+        return None;
+    }
+    let reason = format!(
+        "the upgrade to {protocol} is not enabled: list it in upgrades of a ClientTrafficPolicy"
+    );
+    Some(LocalReply::by_envoy(403, reason))
+}
+
+/// Returns the reply to a request that the guard of its host refuses.
+pub(crate) fn reject_ambiguous_path(host: &VirtualHost, headers: &Headers) -> Option<LocalReply> {
+    let is_refused = host.guards.refuses(query::without(&headers.path));
+    is_refused.then(|| LocalReply::by_envoy(PathGuard::STATUS, PathGuard::REASON))
 }
 
 /// Strips the trailing dot from the host, so that `example.com.` becomes `example.com`
@@ -114,12 +117,12 @@ fn strip_trailing_dot(authority: &str) -> String {
 }
 
 /// Returns the reason why Envoy rejects a header, if any.
-fn header_error(name: &str, value: &str, settings: &ClientSettings) -> Option<&'static str> {
+fn header_error(name: &str, value: &str, rules: &RequestRules<'_>) -> Option<&'static str> {
     let is_token_char = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
     if name.is_empty() || !name.bytes().all(is_token_char) {
         return Some("invalid header name");
     }
-    if name.contains('_') && settings.underscores.is_none() {
+    if name.contains('_') && rules.underscores == Underscores::Reject {
         return Some(
             "header names with underscores are rejected (headers_with_underscores_action)",
         );

@@ -80,7 +80,8 @@ fn locate<'a>(gateway: &'a ir::Gateway, request: &GatewayRequest) -> Option<Loca
         return None;
     };
     let table = gateway.route_tables.get(route_table)?;
-    let headers = normalize::normalize_request(request, &chain.client).ok()?;
+    let rules = chain.client.request_rules(gateway.http);
+    let headers = normalize::normalize_request(request, &rules).ok()?;
     Some(Located {
         gateway,
         chain,
@@ -300,7 +301,9 @@ impl<'a> Comparison<'a> {
         if let Some(known) = self.changed_routes.get(&key) {
             return known.clone();
         }
-        let is_same_host = self.settings.of_host(old) == self.settings.of_host(new);
+        let is_same_host = old.host.guards.paths == new.host.guards.paths
+            && old.host.guards.spellings == new.host.guards.spellings
+            && self.settings.of_host(old) == self.settings.of_host(new);
         let changed = is_same_host.then(|| {
             // A route that was not translated again is the same node in both versions.
             let mut changed = BTreeMap::new();

@@ -2,6 +2,8 @@
 
 mod access;
 mod client;
+mod guard;
+pub mod header_alias;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -17,8 +19,10 @@ pub use access::{
     JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
 };
 pub use client::{
-    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, TlsVersion, TrustedProxies, Underscores,
+    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, RequestRules, TlsVersion, TrustedProxies,
+    Underscores,
 };
+pub use guard::{Guards, PathGuard};
 
 /// Maximum number of authorization services of one route. Each needs its own filter.
 pub const MAX_AUTHORIZATION_SERVICES: usize = 4;
@@ -34,7 +38,8 @@ pub struct HttpPolicies {
     /// `None` leaves cross-origin requests to the backends.
     #[serde(skip_serializing_if = "is_default")]
     pub cors: Option<Arc<CorsRules>>,
-    /// The headers that policies set, in lowercase and sorted. They are removed from each request first.
+    /// The headers that policies set, in lowercase and sorted. They and their [aliases](header_alias) are
+    /// removed from each request first.
     #[serde(skip_serializing_if = "is_default")]
     pub identity_headers: Vec<String>,
     /// Each applies.

@@ -12,7 +12,7 @@ use torii_core::hostname::specificity;
 use torii_core::http_match::{self, HttpMatch, MatchRank};
 use torii_core::{PolicyRank, Stamp};
 
-use crate::edge::{Challenges, DirectResponse};
+use crate::edge::{Challenges, DirectResponse, Guards};
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
     AllowedClients, HeaderEdits, HttpPolicies, Percentage, Redirect, ResourceRef, Retry,
@@ -76,6 +76,9 @@ pub struct VirtualHost {
     /// The health endpoint, which is answered in the same way.
     #[serde(skip_serializing_if = "is_default")]
     pub health: Option<Arc<crate::HealthEndpoint>>,
+    /// What is refused or removed because backends could misread it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub guards: Guards,
     /// Edits of every request, which those of a route override.
     #[serde(skip_serializing_if = "is_default")]
     pub request: HeaderEdits,

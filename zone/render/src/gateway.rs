@@ -10,6 +10,7 @@ mod host_tables;
 mod listener;
 mod own_routes;
 mod redirect;
+mod request_rules;
 pub(crate) mod route;
 pub(crate) mod route_table;
 mod runtime;

@@ -1,8 +1,14 @@
 //! Renders header edits.
 
-use torii_ir::{HeaderAction, HeaderEdit};
+use torii_ir::{HeaderAction, HeaderEdit, ValueMatch};
+use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
+use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::{
+    Action, RemoveOnMatch,
+};
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
+
+use crate::route_match;
 
 /// Renders edits in order.
 pub fn options(edits: &[HeaderEdit]) -> Vec<HeaderValueOption> {
@@ -27,6 +33,15 @@ pub fn option(key: &str, value: &str, action: HeaderAppendAction) -> HeaderValue
         }),
         append_action: action as i32,
         ..HeaderValueOption::default()
+    }
+}
+
+/// Builds the removal of the headers whose lowercase name matches an RE2 expression.
+pub(crate) fn remove_matching(pattern: String) -> HeaderMutation {
+    HeaderMutation {
+        action: Some(Action::RemoveOnMatch(RemoveOnMatch {
+            key_matcher: route_match::string_matcher(&ValueMatch::Regex(pattern)),
+        })),
     }
 }
 

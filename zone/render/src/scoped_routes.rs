@@ -35,7 +35,7 @@ pub(crate) use table::{insert_part, remove_part};
 
 /// Internal header that holds a request's scope key, which consists of a listener prefix and the
 /// host.
-const SCOPE_KEY_HEADER: &str = "x-torii-table";
+pub(crate) const SCOPE_KEY_HEADER: &str = "x-torii-table";
 /// Name of the filter that repeats the lookup if no scope has the host as the client wrote it.
 const FALLBACK_FILTER: &str = "host-table";
 /// Name of the filter that selects a part of a large host, and of the routes that lead to it.

@@ -7,6 +7,7 @@ pub(crate) mod client;
 pub(crate) mod closed;
 mod combine;
 pub(crate) mod cors;
+pub(crate) mod guard;
 pub(crate) mod health;
 pub(crate) mod kuma;
 pub(crate) mod needs;

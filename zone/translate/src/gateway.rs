@@ -4,7 +4,7 @@
 //! The route tables and clusters of all APIs are cached in [`crate::routing`]. A change of the
 //! proxies' tags clears all caches. The submodules complete the translation of a MeshGateway.
 
-mod http_settings;
+pub(crate) mod http_settings;
 mod listener_routes;
 mod port;
 mod proxy;

@@ -23,6 +23,8 @@ const MATCH: GatewayCost = config(2_560);
 /// A filter or policy of one match, without its values.
 const FILTER: GatewayCost = config(3 << 10);
 const LIST_ITEM: GatewayCost = config(576);
+/// The most that a route lists to remove the spellings of one header with `_` (decision 054).
+const HEADER_ALIASES: GatewayCost = config(8 << 10);
 /// One byte of a string.
 pub(super) const TEXT: GatewayCost = config(3);
 /// One byte of a list of keys, which Envoy also indexes.
@@ -234,6 +236,13 @@ impl RouteCost {
             action = action.times(backends.len());
         }
         action = action.plus(of_value(&json!(backends)));
+        for filter in backends
+            .iter()
+            .flat_map(|spec| &spec.filters)
+            .chain(filters)
+        {
+            action = action.plus(of_aliases(filter));
+        }
         for filter in filters {
             action = action.plus(FILTER);
             if let Some(cors) = &filter.cors {
@@ -254,6 +263,24 @@ impl RouteCost {
         }
         self.served = self.served.plus(action.times(count));
     }
+}
+
+/// Returns the cost of the aliases of the request headers that a filter sets or removes. [`LIST_ITEM`]
+/// covers the few of a name with up to three words.
+fn of_aliases(filter: &api::Filter) -> GatewayCost {
+    let Some(edits) = &filter.request_header_modifier else {
+        return config(0);
+    };
+    let names = edits
+        .set
+        .iter()
+        .map(|header| &header.name)
+        .chain(&edits.remove);
+    HEADER_ALIASES.times(
+        names
+            .filter(|name| name.split(['-', '_']).count() > 3)
+            .count(),
+    )
 }
 
 /// The cost of an edge policy, and where it applies.

@@ -8,6 +8,8 @@ use super::{NameRef, TargetReference};
 use crate::json_kind::IntOrString;
 use crate::validation::FieldChecker;
 
+const MAX_UPGRADES: usize = 32;
+
 /// Sets how a gateway treats the connections of clients. A change drains the affected connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -23,9 +25,23 @@ pub struct ClientTrafficPolicy {
     /// Also serves HTTP/3 on the UDP port with the same number. Write `http3: {}` for the defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http3: Option<Http3>,
-    /// What `%2F` and `%5C` in a path do: `Redirect` (the default), `Keep` or `Reject`.
+    /// What `%2F` and `%5C` in a path do: `Keep` (the default of a Gateway), `Redirect` (that of a
+    /// MeshGateway) or `Reject`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub escaped_slashes: Option<EscapedSlashes>,
+    /// Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or
+    /// with `escapedSlashes: Redirect`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub merge_slashes: Option<bool>,
+    /// What a path does that a backend could read as that of a protected route: `Reject` or `Allow`.
+    /// Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ambiguous_paths: Option<AmbiguousPaths>,
+    /// The protocols that `Upgrade` may name, at most 32. Others get 403. Defaults to `websocket`, and on
+    /// a Gateway also `spdy/3.1`, `tcp`, `derp`, `tailscale-control-protocol`,
+    /// `proxmox-backup-protocol-v1` and `proxmox-backup-reader-protocol-v1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrades: Option<Vec<String>>,
     /// Limits and edits of request headers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<ClientHeaders>,
@@ -83,23 +99,32 @@ pub struct Http3 {
 }
 
 /// The handling of escaped slashes in a path.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum EscapedSlashes {
     /// The client is redirected to the unescaped path.
-    #[default]
     Redirect,
-    /// They are matched and forwarded as they are. A backend that decodes them may then serve a path
-    /// whose route has stricter policies.
+    /// They are matched and forwarded as they are, unless `ambiguousPaths` rejects the request.
     Keep,
     /// The request gets 400.
     Reject,
+}
+
+/// The handling of paths that backends read in different ways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum AmbiguousPaths {
+    /// The request gets 400.
+    Reject,
+    /// It is routed as it is written. A backend that decodes or merges slashes may then serve a path
+    /// whose route has stricter policies.
+    Allow,
 }
 
 /// The handling of request headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientHeaders {
-    /// What a name with an underscore does: `Reject` (the default), `Drop` or `Allow`.
+    /// What a name with an underscore does: `Allow` (the default of a Gateway), `Reject` (that of a
+    /// MeshGateway) or `Drop`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub underscores: Option<Underscores>,
     /// Maximum size of all headers, from 1Ki to 1Mi. Defaults to 60Ki.
@@ -112,14 +137,13 @@ pub struct ClientHeaders {
 }
 
 /// The handling of header names with an underscore.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Underscores {
     /// The request gets 400.
-    #[default]
     Reject,
     /// The header is removed.
     Drop,
-    /// The header is forwarded. Many frameworks cannot tell `x_user` from `x-user`.
+    /// The header is forwarded, unless it differs from a trusted one only by `_` in place of `-`.
     Allow,
 }
 
@@ -190,6 +214,22 @@ impl ClientTrafficPolicy {
                 );
             },
         );
+        // The redirect of a path that starts with two slashes would lead to another host.
+        checker.reject_if(
+            self.merge_slashes == Some(false)
+                && matches!(self.escaped_slashes, None | Some(EscapedSlashes::Redirect)),
+            "mergeSlashes",
+            "can be false only if escapedSlashes is Keep or Reject",
+        );
+        let upgrades = self.upgrades.as_deref().unwrap_or_default();
+        checker.reject_if(
+            upgrades.len() > MAX_UPGRADES,
+            "upgrades",
+            format!("must have at most {MAX_UPGRADES} protocols"),
+        );
+        checker.each("upgrades", upgrades, |protocol, checker| {
+            checker.reject_if_some("", upgrade_error(protocol));
+        });
         let tls = self.tls.clone().unwrap_or_default();
         let is_empty = tls
             .min_version
@@ -227,5 +267,31 @@ impl ClientTrafficPolicy {
                 Err(cause) => checker.reject("", cause),
             }
         });
+    }
+}
+
+fn upgrade_error(protocol: &str) -> Option<&'static str> {
+    let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._+/".contains(&byte);
+    if !(1..=64).contains(&protocol.len()) || !protocol.bytes().all(is_name_byte) {
+        return Some("must name one protocol, such as spdy/3.1, in at most 64 characters");
+    }
+    let lowercase = protocol.to_ascii_lowercase();
+    let is_tunnel = matches!(
+        lowercase.split('/').next(),
+        Some("h2c" | "h2" | "http" | "tls" | "connect" | "connect-udp")
+    );
+    is_tunnel.then_some("would carry requests past all routes and policies: remove it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::upgrade_error;
+
+    #[test]
+    fn upgrade_names_one_protocol_that_carries_no_requests() {
+        assert_eq!(upgrade_error("SPDY/3.1"), None);
+        for protocol in ["", "*", "a, b", "H2C", "HTTP/2.0", "TLS/1.2", "CONNECT"] {
+            assert!(upgrade_error(protocol).is_some(), "{protocol}");
+        }
     }
 }

@@ -156,7 +156,7 @@ impl FieldChecker<'_> {
     /// Checks a header that a policy sets, and that it therefore removes from each request.
     pub(super) fn written_header(&mut self, field: &str, name: &str) {
         self.read_header(field, name);
-        let name = name.to_ascii_lowercase();
+        let name = name.to_ascii_lowercase().replace('_', "-");
         let is_reserved = RESERVED_HEADERS.contains(&&*name)
             || name.starts_with("x-envoy-")
             || name.starts_with("x-torii-");

@@ -78,7 +78,7 @@ impl PolicyCheck<'_> {
     ) -> Option<LocalReply> {
         let reply = self.run(PolicyNode::of_request(policies), headers, traces);
         for name in &policies.identity_headers {
-            headers.remove(name);
+            headers.remove_with_aliases(name);
         }
         hide_credentials(policies, headers);
         reply

@@ -1,5 +1,6 @@
 use torii_api_types::explain::{Explanation, GatewayRequest, RequestOutcome};
 use torii_index::{GatewayView, Index, ProxyId};
+use torii_ir::edge::{Guards, PathGuard, header_alias};
 use torii_translate::Translator;
 
 use crate::tests::resource;
@@ -201,7 +202,7 @@ fn outcome_names_policy_that_denies() {
             "forwarded /a/v2?b",
         ),
         (
-            &["ClientTrafficPolicy c Gateway escapedSlashes: Keep"],
+            &["ClientTrafficPolicy c Gateway mergeSlashes: true"],
             "/shop//%61%2fb%252F?%2F",
             "forwarded /shop/a%2fb%252F?%2F",
         ),
@@ -311,5 +312,121 @@ fn explanation_contains_no_credential() {
             text.contains("AuthenticationPolicy") && !text.contains("hidden"),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn request_is_kept_unless_another_reading_is_more_protected() {
+    let refused = "400 the path is ambiguous";
+    let limit = "BodyLimitPolicy small HTTPRoute maxRequestSize: 1Ki";
+    let allow = "ClientTrafficPolicy c Gateway ambiguousPaths: Allow";
+    let redirect = "ClientTrafficPolicy c Gateway escapedSlashes: Redirect";
+    let upgrades = "ClientTrafficPolicy c Gateway upgrades: [Foo]";
+    let service =
+        "AuthorizationPolicy ask HTTPRoute external: {backendRef: {name: shop, port: 80}}";
+    let other = "{type: HTTPRoute, name: other.ns, spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: shop, port: 80}]}]}}";
+    let cors = "CORSPolicy web HTTPRoute allowOrigins: ['https://a.example']";
+    let hidden = "{type: HTTPRoute, name: hidden.ns, spec: {parentRefs: [{name: edge}], rules: [{matches: [{path: {value: '/@a%C3%A9%24'}}], filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /none}}}], backendRefs: [{name: shop, port: 80}]}]}}";
+    let cases: &[(&[&str], &str, &str)] = &[
+        (
+            &[],
+            "/shop//a%2Fb | a_b: c | X_Real-IP: d",
+            "forwarded /shop//a%2Fb [a_b]",
+        ),
+        (&[], "/shop/..%2Fa", refused),
+        (&[], "/shop?/..%2Fa", "forwarded"),
+        (&[], "//shop", "404"),
+        (&[BODY], "//shop", "404"),
+        (&[limit], "//shop", refused),
+        (&[limit], "/shop%5ca", refused),
+        (&[limit], "/shop//a%2Fb", "forwarded /shop//a%2Fb"),
+        (&[limit], "/shop%3Ba", refused),
+        (&[hidden], "/@a%C3%A9%24", "forwarded /none"),
+        (&[hidden], "/%40a%C3%A9%24", refused),
+        (&[hidden], "/@a%c3%A9%24", refused),
+        (&[hidden], "/@a%C3%A9$", refused),
+        (&[hidden], "/shop/%40a", "forwarded"),
+        (&[other], "//shop", "forwarded"),
+        (&[other, cors], "//shop", refused),
+        (&[limit, allow], "//shop", "404"),
+        (&[MAINTENANCE], "//shop", refused),
+        // The login cannot be enforced without TLS.
+        (&[LOGIN], "//shop", refused),
+        (&[service], "/shop/a/b%2Fc", refused),
+        (&[redirect], "//shop", "forwarded /shop "),
+        (
+            &[],
+            "/shop | connection: upgrade | upgrade: tcp",
+            "forwarded",
+        ),
+        (
+            &[upgrades],
+            "/shop | connection: upgrade | upgrade: tcp",
+            "403",
+        ),
+        (
+            &[upgrades],
+            "/shop | connection: upgrade | upgrade: foo",
+            "forwarded",
+        ),
+    ];
+    for (policies, request, expected) in cases {
+        let found = summary(&run(policies, request));
+        assert!(
+            found.starts_with(expected),
+            "{policies:?} {request}: {found}"
+        );
+    }
+}
+
+#[test]
+fn path_guard_agrees_with_its_expression() {
+    let parts = ["", "/", "..", "%2F", "%5c", ";", "%3B", "%3a", "%3A"];
+    let mut paths = vec!["/".to_owned()];
+    for _ in 0..5 {
+        paths = paths
+            .iter()
+            .flat_map(|path| parts.map(|part| format!("{path}{part}")))
+            .collect();
+    }
+    for guard in (0..3)
+        .map(PathGuard::FirstSegments)
+        .chain([PathGuard::AllSegments])
+    {
+        let guards = Guards {
+            paths: Some(guard),
+            spellings: ["%3a".to_owned(), "*".to_owned()].into(),
+            ..Guards::default()
+        };
+        let expression = crate::pattern::compile(&guards.pattern().unwrap()).unwrap();
+        for path in &paths {
+            assert_eq!(
+                guards.refuses(path),
+                expression.is_match(path.as_bytes()),
+                "{guard:?} {path}"
+            );
+        }
+    }
+}
+
+#[test]
+fn aliases_of_proxy_headers_agree_with_their_expression() {
+    let expression = crate::pattern::compile(&header_alias::proxy_pattern()).unwrap();
+    for (name, count, is_of_proxy) in [
+        ("x-real-ip", 3, true),
+        ("x-forwarded-client-cert", 7, true),
+        ("x-real-ip-2", 7, false),
+    ] {
+        assert!(!expression.is_match(name.as_bytes()) && !header_alias::is_of_proxy(name));
+        let aliases = header_alias::list([name]);
+        assert_eq!(aliases.len(), count);
+        for alias in aliases {
+            assert_eq!(
+                expression.is_match(alias.as_bytes()),
+                is_of_proxy,
+                "{alias}"
+            );
+            assert_eq!(header_alias::is_of_proxy(&alias), is_of_proxy, "{alias}");
+        }
     }
 }

@@ -159,6 +159,10 @@ pub(super) struct SettingsCache {
 impl SettingsCache {
     /// Returns the answer to a request that matches `route`, or none of its host's routes.
     pub(super) fn answer(&mut self, located: &Located<'_>, route: Option<&ir::Route>) -> Answer {
+        if let Some(reply) = crate::normalize::reject_ambiguous_path(located.host, &located.headers)
+        {
+            return Answer::new(&RequestOutcome::Answered(reply));
+        }
         let Some(route) = route else {
             return Answer::new(&gateway::unmatched(located.host, &located.headers));
         };

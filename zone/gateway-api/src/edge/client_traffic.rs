@@ -36,16 +36,23 @@ impl PolicyReader<'_, '_> {
             }),
             forwards_certificate: certificate.forward,
             http3_port: None,
-            escaped_slashes: match spec.escaped_slashes.unwrap_or_default() {
-                spec::EscapedSlashes::Redirect => None,
-                spec::EscapedSlashes::Keep => Some(ir::EscapedSlashes::Keep),
-                spec::EscapedSlashes::Reject => Some(ir::EscapedSlashes::Reject),
-            },
-            underscores: match headers.underscores.unwrap_or_default() {
-                spec::Underscores::Reject => None,
-                spec::Underscores::Drop => Some(ir::Underscores::Drop),
-                spec::Underscores::Allow => Some(ir::Underscores::Allow),
-            },
+            escaped_slashes: spec.escaped_slashes.map(|action| match action {
+                spec::EscapedSlashes::Redirect => ir::EscapedSlashes::Redirect,
+                spec::EscapedSlashes::Keep => ir::EscapedSlashes::Keep,
+                spec::EscapedSlashes::Reject => ir::EscapedSlashes::Reject,
+            }),
+            merges_slashes: spec.merge_slashes,
+            rejects_ambiguous_paths: spec
+                .ambiguous_paths
+                .map(|action| action == spec::AmbiguousPaths::Reject),
+            upgrades: spec
+                .upgrades
+                .map(|names| names.iter().map(|name| name.to_ascii_lowercase()).collect()),
+            underscores: headers.underscores.map(|action| match action {
+                spec::Underscores::Reject => ir::Underscores::Reject,
+                spec::Underscores::Drop => ir::Underscores::Drop,
+                spec::Underscores::Allow => ir::Underscores::Allow,
+            }),
             max_header_kib: size(headers.max_size.as_ref())
                 .and_then(|bytes| bytes.div_ceil(1_024).try_into().ok()),
             min_tls: tls.min_version.map(version),

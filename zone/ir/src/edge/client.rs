@@ -1,10 +1,12 @@
 //! How a filter chain treats the connections of clients.
 
+use std::collections::BTreeSet;
+
 use ipnet::IpNet;
 use serde::Serialize;
 
 use super::ranges;
-use crate::{Source, is_default};
+use crate::{HttpSettings, Source, is_default};
 
 /// The headers with which proxies describe a client, other than `X-Forwarded-Proto`, which Envoy maintains.
 /// They are removed unless the client is a trusted proxy. Envoy then starts a new `X-Forwarded-For`.
@@ -14,6 +16,17 @@ pub const FORWARDED_HEADERS: [&str; 5] = [
     "x-forwarded-host",
     "x-forwarded-port",
     "x-real-ip",
+];
+
+/// The upgrades of a Gateway. Envoy needs the name of each, and has no wildcard.
+const KNOWN_UPGRADES: [&str; 7] = [
+    "websocket",
+    "spdy/3.1",
+    "tcp",
+    "derp",
+    "tailscale-control-protocol",
+    "proxmox-backup-protocol-v1",
+    "proxmox-backup-reader-protocol-v1",
 ];
 
 /// The settings of a ClientTrafficPolicy. The default is what a chain has without one.
@@ -35,10 +48,19 @@ pub struct ClientSettings {
     /// The port that `Alt-Svc` advertises, if the chain is also served over QUIC.
     #[serde(skip_serializing_if = "is_default")]
     pub http3_port: Option<u32>,
-    /// `None` redirects to the unescaped path.
+    /// [`Self::request_rules`] has the defaults of this field and the next four.
     #[serde(skip_serializing_if = "is_default")]
     pub escaped_slashes: Option<EscapedSlashes>,
-    /// `None` rejects the request.
+    /// Whether `//` becomes `/`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub merges_slashes: Option<bool>,
+    /// Whether hosts have a [`PathGuard`](super::PathGuard) where they need one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rejects_ambiguous_paths: Option<bool>,
+    /// The protocols of `Upgrade`, in lowercase.
+    #[serde(skip_serializing_if = "is_default")]
+    pub upgrades: Option<BTreeSet<String>>,
+    /// The handling of `_` in header names.
     #[serde(skip_serializing_if = "is_default")]
     pub underscores: Option<Underscores>,
     /// From 1 to 1,024. `None` selects Envoy's 60.
@@ -50,6 +72,57 @@ pub struct ClientSettings {
     /// `None` selects TLS 1.3.
     #[serde(skip_serializing_if = "is_default")]
     pub max_tls: Option<TlsVersion>,
+}
+
+/// What a chain does with the paths, header names and upgrades of requests (decision 054).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequestRules<'a> {
+    /// The handling of `%2F` and `%5C`.
+    pub escaped_slashes: EscapedSlashes,
+    /// Whether `//` becomes `/`.
+    pub merges_slashes: bool,
+    /// Whether hosts have a [`PathGuard`](super::PathGuard) where they need one.
+    pub rejects_ambiguous_paths: bool,
+    /// The handling of `_` in header names.
+    pub underscores: Underscores,
+    /// Whether routes remove the [aliases](super::header_alias) of the headers that they rely on.
+    pub removes_aliases: bool,
+    /// The protocols of `Upgrade`, in lowercase and without duplicates.
+    pub upgrades: Vec<&'a str>,
+}
+
+impl ClientSettings {
+    /// Completes the settings with the defaults of a gateway.
+    ///
+    /// A Gateway keeps its guards even if a policy makes them redundant, because draining connections
+    /// have the old settings and the new routes.
+    pub fn request_rules(&self, gateway: HttpSettings) -> RequestRules<'_> {
+        let mut rules = RequestRules {
+            escaped_slashes: EscapedSlashes::Redirect,
+            merges_slashes: self.merges_slashes.unwrap_or(!gateway.is_transparent),
+            rejects_ambiguous_paths: false,
+            underscores: Underscores::Reject,
+            removes_aliases: gateway.is_transparent || self.underscores == Some(Underscores::Allow),
+            upgrades: vec!["websocket"],
+        };
+        if gateway.is_transparent {
+            rules.escaped_slashes = EscapedSlashes::Keep;
+            rules.underscores = Underscores::Allow;
+            rules.upgrades = KNOWN_UPGRADES.to_vec();
+        }
+        rules.escaped_slashes = self.escaped_slashes.unwrap_or(rules.escaped_slashes);
+        rules.underscores = self.underscores.unwrap_or(rules.underscores);
+        if let Some(upgrades) = &self.upgrades {
+            rules.upgrades = upgrades.iter().map(String::as_str).collect();
+        }
+        // A location that starts with two slashes names another host.
+        rules.merges_slashes |= rules.escaped_slashes == EscapedSlashes::Redirect;
+        let keeps_slashes = rules.escaped_slashes == EscapedSlashes::Keep || !rules.merges_slashes;
+        rules.rejects_ambiguous_paths = self
+            .rejects_ambiguous_paths
+            .unwrap_or(gateway.is_transparent || keeps_slashes);
+        rules
+    }
 }
 
 /// The proxies in front of a gateway.
@@ -72,6 +145,8 @@ pub struct TrustedProxies {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EscapedSlashes {
+    /// The client is redirected to the unescaped path.
+    Redirect,
     /// They stay.
     Keep,
     /// The request gets 400.
@@ -82,6 +157,8 @@ pub enum EscapedSlashes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Underscores {
+    /// The request gets 400.
+    Reject,
     /// The header is removed.
     Drop,
     /// The header is forwarded.

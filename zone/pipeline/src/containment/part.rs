@@ -73,6 +73,8 @@ impl Part {
             policies: without_parts(&host.policies),
             common_retry: None,
             routes: Vec::new(),
+            // They follow from the routes.
+            guards: ir::edge::Guards::default(),
             ..host.clone()
         }))
     }
@@ -295,6 +297,7 @@ fn empty_host(source: &Source) -> ir::VirtualHost {
         policies: HttpPolicies::none(),
         challenges: ir::edge::Challenges::new(),
         health: None,
+        guards: ir::edge::Guards::default(),
         request: ir::HeaderEdits::default(),
         response: ir::HeaderEdits::default(),
         common_retry: None,

@@ -86,10 +86,12 @@ cases:
     name: a.shop
     spec:
       oneOf:
-      - {targetRefs: *targets, clientAddress: {trustedSources: [192.0.2.1], forwardedForHops: 2, proxyProtocol: true}, escapedSlashes: Keep}
+      - {targetRefs: *targets, clientAddress: {trustedSources: [192.0.2.1], forwardedForHops: 2, proxyProtocol: true}, escapedSlashes: Reject}
+      - {targetRefs: *on_gateway, mergeSlashes: true, ambiguousPaths: Allow, upgrades: [tcp]}
       - {targetRefs: *on_gateway, clientCertificate: {caRef: {name: ca}, mode: Optional, forward: true}, http3: {advertisedPort: 443}}
       - {targetRefs: *on_gateway, headers: {underscores: Drop, maxSize: 2Ki, forwarded: Set}, tls: {minVersion: '1.2', maxVersion: '1.3'}}
   - *ca
+  - {type: HTTPRoute, name: b.shop, spec: {parentRefs: [{name: edge}], rules: [{matches: [{path: {value: /b}}], backendRefs: [*api]}]}}
 - [{type: CompressionPolicy, name: a.shop, spec: {targetRefs: *targets, encodings: [br], minSize: 2Ki, contentTypes: [text/html]}}]
 - - type: CORSPolicy
     name: a.shop

@@ -173,4 +173,6 @@ pub(super) struct HostContext<'a> {
     pub(super) shared: &'a crate::slot::SharedValues,
     /// Whether the virtual host or a patch may give every request a retry condition.
     pub(super) may_add_retries: bool,
+    /// See [`torii_ir::edge::Guards::removes_aliases`].
+    pub(super) removes_aliases: bool,
 }

@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use torii_ir::edge::{AddressRule, ClientSettings, EscapedSlashes, FORWARDED_HEADERS, Underscores};
+use torii_ir::edge::{AddressRule, ClientSettings, FORWARDED_HEADERS};
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
-use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::listener::v3::ListenerFilter;
 use torii_proto::envoy::config::listener::v3::listener_filter::ConfigType;
 use torii_proto::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{ForwardClientCertDetails, PathWithEscapedSlashesAction, SetCurrentClientCertDetails};
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{ForwardClientCertDetails, SetCurrentClientCertDetails};
 use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use torii_proto::envoy::google::protobuf::BoolValue;
 
@@ -48,19 +47,6 @@ pub(super) fn apply(
             dns: true,
             uri: true,
             ..SetCurrentClientCertDetails::default()
-        });
-    }
-    if let Some(slashes) = settings.escaped_slashes {
-        manager.set_path_with_escaped_slashes_action(match slashes {
-            EscapedSlashes::Keep => PathWithEscapedSlashesAction::KeepUnchanged,
-            EscapedSlashes::Reject => PathWithEscapedSlashesAction::RejectRequest,
-        });
-    }
-    if let Some(underscores) = settings.underscores {
-        let options = manager.common_http_protocol_options.get_or_insert_default();
-        options.set_headers_with_underscores_action(match underscores {
-            Underscores::Drop => HeadersWithUnderscoresAction::DropHeader,
-            Underscores::Allow => HeadersWithUnderscoresAction::Allow,
         });
     }
     manager.max_request_headers_kb = settings.max_header_kib.and_then(wire::uint32);

@@ -6,14 +6,13 @@
 //! `docs/reference/defaults.md`.
 
 use torii_ir as ir;
-use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::core::v3::{
     Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions,
 };
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
-    CodecType, PathWithEscapedSlashesAction, RouteSpecifier, ServerHeaderTransformation, UpgradeConfig,
+    CodecType, RouteSpecifier, ServerHeaderTransformation,
 };
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpConnectionManager, Rds,
@@ -26,7 +25,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::STREAM_WINDOW;
-use crate::gateway::client;
+use crate::gateway::{client, request_rules};
 use crate::policy::{access_log, tracing};
 use crate::{filters, http, stats, wire};
 
@@ -84,6 +83,7 @@ pub(super) fn http(
         None => manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough),
     }
     client::apply(&chain.client, downstream, &mut manager);
+    request_rules::apply(&chain.client, context.gateway.http, &mut manager);
     if context.gateway.http.is_transparent {
         manager.stream_flush_timeout = wire::millis(FLUSH_TIMEOUT_MILLIS);
     }
@@ -163,8 +163,6 @@ fn connection_manager(
         })),
         http_filters: filters::for_chain(context.gateway, chain),
         normalize_path: enabled(),
-        merge_slashes: true,
-        path_with_escaped_slashes_action: PathWithEscapedSlashesAction::UnescapeAndRedirect as i32,
         use_remote_address: enabled(),
         request_headers_timeout: wire::millis(HEADERS_TIMEOUT_MILLIS),
         strip_trailing_host_dot: true,
@@ -176,7 +174,6 @@ fn connection_manager(
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
             max_headers_count: wire::uint32(MAX_HEADER_COUNT),
-            headers_with_underscores_action: HeadersWithUnderscoresAction::RejectRequest as i32,
             ..HttpProtocolOptions::default()
         }),
         http2_protocol_options: Some(Http2ProtocolOptions {
@@ -194,10 +191,6 @@ fn connection_manager(
         internal_address_config: None,
         // Envoy replaces the ID of an external request, which would split a trace across meshes.
         preserve_external_request_id: downstream == DownstreamKind::EnvoyOnly,
-        upgrade_configs: vec![UpgradeConfig {
-            upgrade_type: "websocket".to_owned(),
-            ..UpgradeConfig::default()
-        }],
         ..HttpConnectionManager::default()
     }
 }

@@ -43,6 +43,7 @@ fn size(table: &str, host: &ir::VirtualHost, limit: usize) -> Option<usize> {
         retry: None,
         policies: &host.policies,
         may_add_retries: false,
+        removes_aliases: host.guards.removes_aliases,
     };
     let mut buffer = route::encode_host_head(table, host, context);
     let mut size = buffer.len();

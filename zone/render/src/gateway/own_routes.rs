@@ -1,7 +1,7 @@
 //! The routes that a virtual host has before those of its users: ACME challenges, the health endpoint,
-//! and the paths of logins.
+//! the refusal of ambiguous paths, and the paths of logins.
 
-use torii_ir::edge::Challenge;
+use torii_ir::edge::{Challenge, PathGuard};
 use torii_ir::{self as ir, HealthCondition, HttpPolicies, ValueMatch};
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
@@ -49,7 +49,26 @@ pub(super) fn for_host(
         let hostnames = endpoint.by_specificity().into_iter();
         hostnames.map(move |(name, condition)| health(table, host, endpoint, name, condition))
     });
-    challenges.chain(health).chain(logins)
+    let refusal = host
+        .guards
+        .pattern()
+        .map(|pattern| ambiguous_path(host, &pattern));
+    challenges.chain(health).chain(refusal).chain(logins)
+}
+
+/// The expression has no literal start, so each table of a path prefix and each list of a matcher tree
+/// repeats this route.
+fn ambiguous_path(host: &ir::VirtualHost, pattern: &str) -> Route {
+    let path = PathSpecifier::SafeRegex(route_match::regex(pattern));
+    Route {
+        name: PathGuard::ROUTE.to_owned(),
+        action: Some(Action::DirectResponse(DirectResponseAction {
+            status: PathGuard::STATUS.into(),
+            body: wire::inline(&format!("{}\n", PathGuard::REASON)),
+            ..DirectResponseAction::default()
+        })),
+        ..without_policies(host, &host.domain, path)
+    }
 }
 
 /// Returns the route that has none of the host's policies, for the requests to `path` that are for

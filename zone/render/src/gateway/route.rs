@@ -5,6 +5,7 @@
 
 use prost::Message as _;
 
+use torii_ir::edge::header_alias;
 use torii_ir::{self as ir, Action, Fallback};
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::route::v3::route::Action as EnvoyAction;
@@ -73,6 +74,7 @@ pub(super) fn encode_host_head(
             .chain(host.fallback.map(fallback_route))
             .collect(),
         request_headers_to_add: header::options(&host.request.values),
+        request_headers_to_remove: host.guards.removed_headers.iter().cloned().collect(),
         require_tls: require_tls as i32,
         response_headers_to_add: header::options(&host.response.values),
         response_headers_to_remove: host.response.remove.to_vec(),
@@ -127,6 +129,11 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         let limit = forward.traffic.rate_limit.as_ref();
         message.metadata =
             limit.map(|limit| rate_limit::route_metadata(&limit.source.resource.name));
+    }
+    if context.removes_aliases {
+        message
+            .request_headers_to_remove
+            .extend(header_alias::of_rule(rule));
     }
     context.shared.mark(&rule.policies, &mut message);
     let filter_configs = encode_filter_configs(route, context);

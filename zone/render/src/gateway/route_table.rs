@@ -122,11 +122,13 @@ impl EncodedTable {
             retry: retry.as_ref(),
             policies: &host.policies,
             may_add_retries: may_add_retries(host),
+            removes_aliases: host.guards.removes_aliases,
         };
         let (old_routes, old_offsets, old_message) = match old {
             Some(old)
                 if old.host.common_retry == host.common_retry
                     && old.host.policies == host.policies
+                    && old.host.guards.removes_aliases == context.removes_aliases
                     && old.shared == shared
                     && may_add_retries(&old.host) == context.may_add_retries =>
             {

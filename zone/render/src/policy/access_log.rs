@@ -224,8 +224,15 @@ fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
             route_name(*index)
         ),
     });
+    terms
+        .reduce(|all, term| format!("{all} && {term}"))
+        .map(cel_filter)
+}
+
+/// Builds the filter that selects the requests for which a CEL expression holds.
+pub(crate) fn cel_filter(expression: String) -> AccessLogFilter {
     let config = ExpressionFilter {
-        expression: terms.reduce(|all, term| format!("{all} && {term}"))?,
+        expression,
         ..ExpressionFilter::default()
     };
     let filter = ExtensionFilter {
@@ -234,7 +241,7 @@ fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
             &config,
         ))),
     };
-    Some(AccessLogFilter {
+    AccessLogFilter {
         filter_specifier: Some(FilterSpecifier::ExtensionFilter(filter)),
-    })
+    }
 }

@@ -3,13 +3,11 @@
 
 use ipnet::IpNet;
 
-use torii_ir::edge::{AllowedIdentity, ClaimCondition, ExternalAuthorization, ExternalProtocol, HttpCheck};
+use torii_ir::edge::{AllowedIdentity, ClaimCondition, ExternalAuthorization, ExternalProtocol, HttpCheck, header_alias};
 use torii_ir::name::AGENT_CLUSTER;
 use torii_ir::{self as ir, HttpPolicies};
 use torii_proto::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use torii_proto::envoy::config::cluster::v3::{CircuitBreakers, Cluster};
-use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;
-use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use torii_proto::envoy::config::core::v3::http_uri::HttpUpstreamType;
@@ -38,7 +36,7 @@ use super::authentication::{CLAIMS_KEY, CLAIMS_NAMESPACE};
 use super::{SlotFilter, composite};
 use crate::filters::permission;
 use crate::resource::XdsResource;
-use crate::wire;
+use crate::{header, wire};
 
 pub(super) const ADDRESSES: SlotFilter = rbac_filter("addresses", |policies| {
     let conditions = policies.addresses.iter().flat_map(|rule| {
@@ -66,11 +64,12 @@ pub(super) const IDENTITY_HEADERS: SlotFilter = SlotFilter {
     idle: || wire::any(&HeaderMutation::default()),
     config: |policies| {
         let names = Some(&policies.identity_headers).filter(|names| !names.is_empty())?;
-        let removals = names.iter().map(|name| Mutation {
-            action: Some(Action::Remove(name.clone())),
-        });
+        let patterns: Vec<_> = names
+            .iter()
+            .map(|name| header_alias::pattern(name))
+            .collect();
         let mutations = Mutations {
-            request_mutations: removals.collect(),
+            request_mutations: vec![header::remove_matching(patterns.join("|"))],
             ..Mutations::default()
         };
         Some(wire::any(&HeaderMutationPerRoute {

@@ -13,7 +13,7 @@ use torii_gateway_api::edge::{
 };
 use torii_ir::edge::{
     AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule, LimitKey,
-    MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit, Underscores,
+    MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit,
 };
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::{ZoneList, is_restriction};
@@ -70,7 +70,7 @@ impl Combination {
             return result;
         }
         let mut policies = HttpPolicies {
-            identity_headers: identity_headers(&attached, listener),
+            identity_headers: identity_headers(&attached),
             ..HttpPolicies::default()
         };
         let mut kinds = attached.iter().map(|entry| entry.policy.kind);
@@ -327,8 +327,15 @@ fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
 
 /// Describes the first failover that a route's policy lists and the gateway's does not allow.
 fn exceeds_gateway(own: &GlobalTraffic, gateway: Option<&Arc<GlobalTraffic>>) -> Option<String> {
-    let entries = own.failover.iter().flat_map(|failover| &failover.zones);
-    entries.flat_map(|entry| &entry.from).find_map(|from| {
+    let mut sources = Vec::new();
+    for entry in own.failover.iter().flat_map(|failover| &failover.zones) {
+        match &entry.from {
+            // No zone has this name, so only the gateway's `Any` includes it.
+            ZoneList::Any => sources.push("every zone"),
+            ZoneList::Named(zones) => sources.extend(zones.iter().map(String::as_str)),
+        }
+    }
+    sources.into_iter().find_map(|from| {
         let allowed = gateway.map_or(ZoneList::NONE, |gateway| gateway.zones_from(from));
         let to = match own.zones_from(from) {
             ZoneList::Any => (allowed == ZoneList::NONE).then(|| "other zones".to_owned()),
@@ -340,17 +347,12 @@ fn exceeds_gateway(own: &GlobalTraffic, gateway: Option<&Arc<GlobalTraffic>>) ->
     })
 }
 
-fn identity_headers(attached: &[&AttachedPolicy], listener: &ListenerEdge) -> Vec<String> {
-    let names = attached.iter().flat_map(|own| &own.policy.identity_headers);
-    // Many frameworks read x_user as x-user.
-    let variants = names
-        .clone()
-        .filter(|_| listener.client.underscores == Some(Underscores::Allow));
-    let all: BTreeSet<_> = names
-        .cloned()
-        .chain(variants.map(|name| name.replace('-', "_")))
+fn identity_headers(attached: &[&AttachedPolicy]) -> Vec<String> {
+    let names: BTreeSet<_> = attached
+        .iter()
+        .flat_map(|entry| &entry.policy.identity_headers)
         .collect();
-    Vec::from_iter(all)
+    names.into_iter().cloned().collect()
 }
 
 fn has_token(policies: &HttpPolicies) -> bool {

@@ -18,7 +18,7 @@ const GATEWAY_API: HttpSettings = HttpSettings {
     is_transparent: true,
 };
 
-pub(super) fn translate(view: &GatewayGroupView) -> HttpSettings {
+pub(crate) fn translate(view: &GatewayGroupView) -> HttpSettings {
     if view.api.is_some() {
         GATEWAY_API
     } else {

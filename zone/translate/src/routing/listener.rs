@@ -106,6 +106,7 @@ impl CachedListener {
             policies: ir::HttpPolicies::none(),
             challenges: BTreeMap::new(),
             health: None,
+            guards: ir::edge::Guards::default(),
             request: ir::HeaderEdits::default(),
         };
         self.settings

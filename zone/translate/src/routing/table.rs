@@ -14,6 +14,7 @@ use super::listener::{CachedListener, RouteVersion, TableListener};
 use super::{RouteSource, warnings};
 use crate::diagnostics::CachedDiagnostics;
 use crate::edge;
+use crate::gateway::http_settings;
 
 /// Maximum number of new routes that are inserted one at a time, which avoids a sort that would
 /// compare all routes.
@@ -149,6 +150,11 @@ impl TableBuilder<'_> {
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
         node.fallback = settings.fallback.filter(|_| !has_routes);
         node.common_retry = settings.common_retry.clone().filter(|_| has_routes);
+        let rules = settings
+            .edge
+            .client
+            .request_rules(http_settings::translate(self.view));
+        node.guards = edge::guard::for_host(node, &rules);
         let is_drained = self.view.drain.is_some();
         let policy = settings.edge.global_traffic();
         node.health = policy.map(|own| Arc::new(edge::health::endpoint(own, is_drained, node)));
@@ -195,6 +201,7 @@ impl TableBuilder<'_> {
             policies: ir::HttpPolicies::none(),
             challenges: BTreeMap::new(),
             health: None,
+            guards: ir::edge::Guards::default(),
             request: ir::HeaderEdits::default(),
         };
         let nodes = &mut self.table.nodes;

@@ -456,7 +456,7 @@ fn unusual_input_that_api_server_accepts_breaks_no_route_table() {
 
 #[test]
 #[ignore = "needs Envoy"]
-fn only_websocket_upgrades_are_forwarded() {
+fn only_enabled_upgrades_are_forwarded() {
     let mut served = ServedGateway::start(&[
         gateway(HTTP),
         route("exact", "a.com", &[prefix("/a", "v1")]),
@@ -467,6 +467,7 @@ fn only_websocket_upgrades_are_forwarded() {
             ("/a", "foo", "403"),
             ("/b", "foo", "404"),
             ("/a", "websocket", "v1"),
+            ("/a", "SPDY/3.1", "v1"),
             ("/a", "h2c", "v1"),
         ] {
             let line = format!("http://{host}{path} connection=upgrade upgrade={upgrade}");

@@ -299,10 +299,10 @@ conf:
         name: envoy.filters.network.http_connection_manager
         typedConfig:
           '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-          upgradeConfigs: [{upgradeType: SPDY/3.1}, {upgradeType: \"it's\"}, {upgradeType: disabled, enabled: false}]";
+          upgradeConfigs: [{upgradeType: IRC/6.9}, {upgradeType: \"it's\"}, {upgradeType: disabled, enabled: false}]";
     for_each_form(&[template], |network, host| {
         for (protocol, expected) in [
-            ("spdy/3.1", 200),
+            ("irc/6.9", 200),
             ("it's", 200),
             ("websocket", 200),
             ("disabled", 403),

@@ -186,24 +186,59 @@ sections:
       - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: TLS/1.2'], status: 200, backend: {'upgrade: ': 0}}
       - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: h2c'], status: 200, backend: {'upgrade: ': 0}}
       - {send: GET $PATH, headers: ['upgrade: foo'], status: 200, backend: {'upgrade: ': 0}}
-  - name: Other upgrades get a 403.
+  - name: An upgrade to an unknown protocol gets a 403.
     defaults: ['Requests and responses: Other upgrades']
     expect:
       requests:
       - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: foo'], status: 403, backend: {'upgrade: ': 0}}
-      - {send: POST $PATH, headers: ['connection: upgrade', 'upgrade: SPDY/3.1'], status: 403, backend: {'upgrade: ': 0}}
       - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: websocket, foo'], status: 403, backend: {'upgrade: ': 0}}
-  - name: A path is normalized before routing.
-    defaults: ['Requests and responses: `//`']
-    expect: {requests: [{send: GET //none/.././1, status: 200, backend: {'GET /1 ': 1}}]}
-  - name: An escaped slash in a path gets a 307.
-    defaults: ['Requests and responses: `%2F`']
-    expect: {requests: [{send: GET /1%2Fa, status: 307, has: ['location: /1/a']}]}
-  - name: An underscore in a header name, a nonstandard method or a non-ASCII URL gets a 400.
-    defaults: ['Requests and responses: `_`', 'Requests and responses: Nonstandard methods', 'Requests and responses: Unencoded']
+  - name: The upgrades of kubectl, Docker, Tailscale and Proxmox get a 403.
+    defaults: ['Gateway API: Upgrades']
+    expect: {requests: [{send: GET $PATH, headers: ['connection: upgrade', 'upgrade: SPDY/3.1'], status: 403, backend: {'upgrade: ': 0}}]}
+    differs:
+      HTTPRoute:
+        reason: They are forwarded. MeshGateways keep Kuma's default.
+        expect: {requests: [{send: GET $PATH, headers: ['connection: upgrade', 'upgrade: SPDY/3.1'], status: 200, backend: {'upgrade: SPDY/3.1': 1}}]}
+  - name: Dot segments are resolved before routing.
+    expect: {requests: [{send: GET /none/.././1, status: 200, backend: {'GET /1 ': 1}}]}
+  - name: Repeated slashes are merged, and an escaped slash gets a 307.
+    defaults: ['Requests and responses: `//`', 'Requests and responses: `%2F`', 'Gateway API: `//`']
+    given: {routes: [{}]}
     expect:
       requests:
-      - {send: GET $PATH, headers: ['a_b: c'], status: 400}
+      - {send: GET /own//a, status: 200, backend: {'GET /own/a ': 1}}
+      - {send: GET /own/a%2Fb, status: 307, has: ['location: /own/a/b']}
+    differs:
+      HTTPRoute:
+        reason: The backend gets them as they were sent, unless the path is ambiguous. MeshGateways keep Kuma's default.
+        expect:
+          requests:
+          - {send: GET /own//a%2Fb, status: 200, backend: {'GET /own//a%2Fb ': 1}}
+          - {send: GET /own/..%2F1, status: 400}
+  - name: An underscore in a header name gets a 400.
+    defaults: ['Requests and responses: `_`', 'Gateway API: `_`']
+    expect: {requests: [{send: GET $PATH, headers: ['a_b: c'], status: 400}]}
+    differs:
+      HTTPRoute:
+        reason: The header is forwarded, unless it imitates a trusted one. MeshGateways keep Kuma's default.
+        expect: {requests: [{send: GET $PATH, headers: ['a_b: c', 'x-real_ip: forged'], status: 200, backend: {'a_b: c': 1, forged: 0}}]}
+  - name: A ClientTrafficPolicy passes slashes, underscores and upgrades, but no other spelling of a protected path.
+    given:
+      routes: [{}]
+      resources:
+      - {type: ClientTrafficPolicy, on_gateway: {escapedSlashes: Keep, mergeSlashes: false, upgrades: [foo], headers: {underscores: Allow}}}
+      - {type: BodyLimitPolicy, on_route: {maxRequestSize: 1Ki}}
+    expect:
+      may_report: [Affected=True]
+      requests:
+      - {send: GET /own//a%2Fb, headers: ['a_b: c'], status: 200, backend: {'GET /own//a%2Fb ': 1, 'a_b: c': 1}}
+      - {send: GET //own, status: 400}
+      - {send: GET /own%2Fa, status: 400}
+      - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: foo'], status: 200, backend: {'upgrade: foo': 1}}
+  - name: A nonstandard method or a non-ASCII URL gets a 400.
+    defaults: ['Requests and responses: Nonstandard methods', 'Requests and responses: Unencoded']
+    expect:
+      requests:
       - {send: LIST $PATH, status: 400}
       - {send: 'GET $PATH?q=ü', status: 400}
   - name: Text is compressed, except in partial content and responses with an `ETag`.
@@ -862,6 +897,7 @@ not_compared:
   'Listeners: A listener that Envoy rejects': The zone's xDS server decides it, from Envoy's response.
   'Endpoint selection: An instance or ingress that lost': It orders the endpoints of a mesh service, whichever route uses it.
   "Endpoint selection: A backend's first DNS lookup": The zone's xDS server decides it, from the cluster alone.
+  "Endpoint selection: The proxy's DNS server is down": It concerns Envoy's cluster, whichever route uses it.
   'Requests and responses: Rate limit counters': It concerns a sequence of updates, and this test runs each configuration once.
   'Listeners: Server-first protocols at a sidecar': It concerns only sidecars.
   'Listeners: In a STRICT mesh': It concerns only sidecars.
