@@ -119,7 +119,7 @@ pub struct AgentFlags {
     pub(crate) max_saved_age: DurationArg,
 
     /// Memory for this process and Envoy, in MiB. Near the limit, a gateway, ingress or egress sheds
-    /// load. 0 sets no limit [default: the limit of the cgroup]
+    /// load. 0 sets no limit [default: the limit of the cgroup, or the host's memory]
     #[arg(long, value_name = "MIB", env = "TORII_DP_MEMORY_LIMIT")]
     pub(crate) memory_limit: Option<u32>,
 

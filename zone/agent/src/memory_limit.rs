@@ -1,4 +1,5 @@
-//! Derives the limit of Envoy's heap from the memory limit of the agent's cgroup.
+//! Derives the limit of Envoy's heap from the memory limit of the agent's cgroup, or else from the
+//! memory of the host.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,10 +16,23 @@ pub(crate) fn max_heap_size(limit_mib: Option<u32>) -> u64 {
         let cgroups = fs::read_to_string("/proc/self/cgroup").ok()?;
         cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"))
     };
-    let limit = limit_mib.map(|mib| u64::from(mib) * MIB).or_else(of_cgroup);
+    let of_host = || host_memory(&fs::read_to_string("/proc/meminfo").ok()?);
+    let limit = limit_mib
+        .map(|mib| u64::from(mib) * MIB)
+        .or_else(of_cgroup)
+        .or_else(of_host);
     limit.map_or(0, |limit| {
         limit - (limit / 5).max(MIN_RESERVE).min(limit / 2)
     })
+}
+
+/// Returns the memory of the host in bytes. `meminfo` is the text of `/proc/meminfo`.
+fn host_memory(meminfo: &str) -> Option<u64> {
+    let total = meminfo
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: u64 = total.strip_suffix("kB")?.trim().parse().ok()?;
+    kib.checked_mul(1024)
 }
 
 /// Returns the lowest limit of a process's cgroup and its ancestors, in bytes. `cgroups` is the text
@@ -49,6 +63,15 @@ fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn host_memory_is_total_in_bytes() {
+        assert_eq!(
+            host_memory("MemTotal:    2048 kB\nMemFree:  1 kB\n"),
+            Some(2 * MIB)
+        );
+        assert_eq!(host_memory("MemFree:  1 kB\n"), None);
+    }
 
     #[test]
     fn lowest_limit_of_cgroup_and_ancestors_applies() {
