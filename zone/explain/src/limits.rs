@@ -66,6 +66,11 @@ pub(crate) fn for_route(
                 .retry_on
                 .push(Retry::SAFE_METHOD_CONDITION.to_owned());
         }
+        if Retry::IDEMPOTENT_METHODS.contains(&method) {
+            limits
+                .retry_on
+                .extend_from_slice(&retry.options.idempotent_retry_on);
+        }
         limits.per_try_timeout = retry.per_try_timeout.and_then(describe);
     }
     limits

@@ -10,6 +10,9 @@ use crate::{Duration, HeaderMatch, is_default};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RetryOptions {
+    /// Further conditions for the [idempotent methods](crate::Retry::IDEMPOTENT_METHODS).
+    #[serde(skip_serializing_if = "is_default")]
+    pub idempotent_retry_on: Vec<String>,
     /// If not empty, a request is retried only if it matches one of these or has one of the listed
     /// methods.
     #[serde(skip_serializing_if = "is_default")]

@@ -88,6 +88,8 @@ pub struct Retry {
 impl Retry {
     /// Read-only HTTP methods.
     pub const SAFE_METHODS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
+    /// The methods whose requests may be repeated (RFC 9110 §9.2.2).
+    pub const IDEMPOTENT_METHODS: [&str; 6] = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"];
     /// The additional condition for safe methods: connection resets, 502, 503 and 504.
     pub const SAFE_METHOD_CONDITION: &str = "gateway-error";
 }

@@ -414,8 +414,7 @@ fn own_retry_of_rule_keeps_its_attempts_and_gains_only_unsent_conditions() {
     zone.put(&route("app", "app", "retry: {attempts: 0, codes: [500]}"));
     assert_eq!(retry(&zone), (5, unsent.to_owned()));
     zone.put(&route("app", "app", "retry: {attempts: 1, codes: [500]}"));
-    let own = "connect-failure,refused-stream,reset,retriable-status-codes,reset-before-request";
-    assert_eq!(retry(&zone), (1, own.to_owned()));
+    assert_eq!(retry(&zone), (1, unsent.to_owned()));
 }
 
 #[test]

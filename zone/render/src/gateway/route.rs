@@ -121,7 +121,10 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             || !rule.request.values.is_empty()
             || forward.backends.iter().any(|own| own.edits.is_some())
             || *rule.policies != ir::HttpPolicies::default();
-        if may_add_retries && !retries_safe_methods(&rule.action) {
+        let retries = forward.traffic.retry.as_ref();
+        if let Some(conditions) = retries.and_then(retry::idempotent_header) {
+            message.request_headers_to_add.push(conditions);
+        } else if may_add_retries && !retries_safe_methods(&rule.action) {
             message
                 .request_headers_to_add
                 .push(retry::override_header());

@@ -123,6 +123,25 @@ pub fn override_header() -> HeaderValueOption {
     )
 }
 
+/// Returns the header that adds the conditions for idempotent methods, if there are any. It takes the
+/// place of [`override_header`].
+pub(crate) fn idempotent_header(retry: &ir::Retry) -> Option<HeaderValueOption> {
+    let conditions = &retry.options.idempotent_retry_on;
+    if conditions.is_empty() {
+        return None;
+    }
+    let value = format!(
+        "%CEL(request.method in ['{}'] ? '{}' : '{RETRY_ON_NONE}')%",
+        ir::Retry::IDEMPOTENT_METHODS.join("', '"),
+        conditions.join(",")
+    );
+    Some(header::option(
+        RETRY_ON_HEADER,
+        &value,
+        HeaderAppendAction::OverwriteIfExistsOrAdd,
+    ))
+}
+
 /// Builds the retry policy of a route or virtual host.
 pub fn policy(retry: &ir::Retry) -> RetryPolicy {
     let options = &retry.options;

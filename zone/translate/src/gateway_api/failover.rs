@@ -33,7 +33,8 @@ const MAX_PRIORITY: u32 = 128;
 /// Two attempts in this zone, and two in each of the next two.
 const RETRIES: u32 = 5;
 /// The retry conditions under which no backend has received the request.
-const RETRY_ON_UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
+pub(super) const RETRY_ON_UNSENT: [&str; 3] =
+    ["connect-failure", "refused-stream", "reset-before-request"];
 
 /// Returns the failover of the Gateway that a group serves, if it can have any effect.
 pub(super) fn of(view: &GatewayGroupView) -> Option<&ResolvedFailover> {

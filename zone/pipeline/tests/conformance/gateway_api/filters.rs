@@ -208,6 +208,37 @@ fn sent_request_is_repeated_only_if_rule_has_retry() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn retry_repeats_received_request_only_if_it_is_idempotent() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (sender, closed) = channel();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().map_while(Result::ok) {
+            let mut reader = BufReader::new(stream);
+            if let Some(mut lines) = echo::read_lines(&mut reader) {
+                let _ = sender.send(lines.remove(0));
+            }
+        }
+    });
+    let spec =
+        format!("{{ports: [{{port: 80, endpoints: [{{address: 127.0.0.1, port: {port}}}]}}]}}");
+    let closing = object("BackendService", "closing", &spec);
+    let (failing, failed) = recording_service("failing", Some(503));
+    let rules = ["closing", "failing"].map(|name| {
+        prefix(&format!("/{name}"), name).replacen('{', "{retry: {codes: [503], attempts: 1}, ", 1)
+    });
+    let mut served =
+        ServedGateway::start(&[gateway(HTTP), route("r", "", &rules), closing, failing]);
+    for (name, received) in [("closing", closed), ("failing", failed)] {
+        for (method, attempts) in [("GET", 2), ("POST", 1), ("PATCH", 1)] {
+            served.exchange(&request(&format!("{method} http://h/{name}")));
+            assert_eq!(received.try_iter().count(), attempts, "{method} {name}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn cors_answers_preflights_of_rule_with_method_and_header_match() {
     let cors = |fields: &str| format!("{{type: CORS, cors: {{{fields}}}}}");
     let listed = cors("allowOrigins: ['https://*.a.com'], allowMethods: [POST, PUT], maxAge: 60");

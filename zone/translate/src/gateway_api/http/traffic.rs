@@ -13,8 +13,6 @@ use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget, RuleValue
 use crate::policy::{retry, route};
 use crate::upstream::name;
 
-/// The connection errors that a rule's `retry` covers. `reset` includes the timeout of an attempt.
-const CONNECTION_ERRORS: [&str; 3] = ["connect-failure", "refused-stream", "reset"];
 /// Envoy's delay before a retry is at most this many times the base interval.
 const MAX_BACKOFF_FACTOR: u32 = 10;
 
@@ -95,20 +93,26 @@ fn scope(context: TableContext<'_>) -> PolicyScope<'_> {
 }
 
 fn own_retry(spec: &ResolvedRetry, source: Source) -> ir::Retry {
-    let codes = (!spec.codes.is_empty()).then_some("retriable-status-codes");
-    let conditions = CONNECTION_ERRORS.into_iter().chain(codes);
+    // The backend may have processed these requests. `reset` includes the timeout of an attempt.
+    let mut idempotent_retry_on = vec!["reset".to_owned()];
+    if !spec.codes.is_empty() {
+        idempotent_retry_on.push("retriable-status-codes".to_owned());
+    }
     let base = spec.backoff.and_then(|time| duration(time).nonzero());
     ir::Retry {
         sources: vec![source],
         retries: Some(spec.attempts),
-        retry_on: conditions.map(str::to_owned).collect(),
+        retry_on: failover::RETRY_ON_UNSENT.map(str::to_owned).into(),
         safe_methods: false,
         zone_failover: false,
         status_codes: spec.codes.clone(),
         methods: Vec::new(),
         per_try_timeout: None,
         back_off: base.map(|base| ir::BackOff { base, max: None }),
-        options: ir::RetryOptions::default(),
+        options: ir::RetryOptions {
+            idempotent_retry_on,
+            ..ir::RetryOptions::default()
+        },
     }
 }
 
