@@ -100,6 +100,14 @@ impl RouteMatch {
         let order = compare_specificity(&self.requests, &other.requests)
             .then_with(hostnames)
             .then_with(|| self.rule.tie_break.cmp(&other.rule.tie_break))
+            // An HTTPRoute and a GRPCRoute can have the same name and age.
+            .then_with(|| {
+                self.rule
+                    .route
+                    .kind
+                    .as_str()
+                    .cmp(other.rule.route.kind.as_str())
+            })
             .then(self.rule_index.cmp(&other.rule_index));
         order.is_lt()
     }

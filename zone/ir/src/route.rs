@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use torii_core::gateway_api::original_name;
 use torii_core::hostname::specificity;
-use torii_core::http_match::{self, HttpMatch, MatchRank};
+use torii_core::http_match::{self, HttpMatch, MatchRank, ValueMatch};
 use torii_core::{PolicyRank, Stamp};
 
 use crate::edge::{Challenges, DirectResponse, Guards};
@@ -89,7 +89,8 @@ pub struct VirtualHost {
     /// the renderer write the common one once.
     #[serde(skip)]
     pub common_retry: Option<Arc<Retry>>,
-    /// In order of [precedence](Route::precedence). The first match wins.
+    /// In order of [precedence](Route::precedence), except that a match for only gRPC calls can come
+    /// earlier. The first match wins.
     pub routes: Vec<Arc<Route>>,
     /// The response to every request. Set only if there are no routes.
     #[serde(skip_serializing_if = "is_default")]
@@ -247,8 +248,19 @@ impl Route {
             .then_with(|| self.id.cmp(&other.id))
     }
 
+    /// Returns whether this is a match of a GRPCRoute.
+    pub fn is_grpc(&self) -> bool {
+        matches!(&self.tie_break, TieBreak::GatewayApi(order) if order.grpc.is_some())
+    }
+
     /// Explains why this route has lower precedence than `earlier`.
     pub fn explain_order(&self, earlier: &Self) -> &'static str {
+        let selects_calls = earlier.matcher.headers.iter().any(|header| {
+            matches!(&header.value, ValueMatch::Regex(pattern) if pattern == RouteOrder::GRPC_CONTENT_TYPE)
+        });
+        if selects_calls && earlier.is_grpc() && !self.is_grpc() {
+            return "a GRPCRoute comes first for gRPC calls";
+        }
         if let Some((_, reason)) = self.gateway_api_order(earlier) {
             return reason;
         }

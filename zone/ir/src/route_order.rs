@@ -23,6 +23,9 @@ pub struct RouteOrder {
 }
 
 impl RouteOrder {
+    /// The expression for `content-type` that a GRPCRoute gets on a host that also has an HTTPRoute.
+    pub const GRPC_CONTENT_TYPE: &str = "application/grpc([+;].*)?";
+
     /// Greater ranks come first. The API leaves the rank of regular expressions open. After
     /// prefixes, one would never match on a host that has the prefix `/`.
     fn path_rank(&self, path: &PathMatch) -> (u8, usize, usize) {

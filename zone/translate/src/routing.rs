@@ -11,6 +11,7 @@
 
 mod clusters;
 mod diff;
+mod grpc;
 mod listener;
 mod table;
 mod warnings;

@@ -7,3 +7,4 @@ mod fixture;
 mod large_host;
 mod manifests;
 mod routing;
+mod shared_host;

@@ -11,7 +11,7 @@ use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 use super::clusters::ClusterCache;
 use super::diff::list_changes;
 use super::listener::{CachedListener, RouteVersion, TableListener};
-use super::{RouteSource, warnings};
+use super::{RouteSource, grpc, warnings};
 use crate::diagnostics::CachedDiagnostics;
 use crate::edge;
 use crate::gateway::http_settings;
@@ -48,6 +48,17 @@ struct CachedHost {
     routes: Box<[RouteVersion]>,
     /// Whether the host must be completed even if its routes stay the same.
     is_incomplete: bool,
+    /// Its matches in order of precedence, while the host has the result of [`grpc::split`] instead.
+    unsplit: Option<Vec<Arc<ir::Route>>>,
+}
+
+impl CachedHost {
+    /// Gives `node` the matches back that the listener caches, so that they can be edited.
+    fn undo_split(&mut self, node: &mut ir::VirtualHost) {
+        if let Some(routes) = self.unsplit.take() {
+            node.routes = routes;
+        }
+    }
 }
 
 /// The IR of a table.
@@ -138,6 +149,7 @@ impl TableBuilder<'_> {
         };
         let before = std::mem::replace(&mut host.routes, versions.collect());
         host.is_incomplete = false;
+        host.undo_split(node);
         let (removed, added) = list_changes(&before, &host.routes);
         remove_routes(node, &removed, listener, self.clusters);
         let mut matches = Vec::new();
@@ -146,6 +158,9 @@ impl TableBuilder<'_> {
             matches.extend_from_slice(source.matches_on(domain, route, all));
         }
         insert_sorted(&mut node.routes, matches);
+        if let Some(split) = grpc::split(node) {
+            host.unsplit = Some(std::mem::replace(&mut node.routes, split));
+        }
 
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
         node.fallback = settings.fallback.filter(|_| !has_routes);
@@ -174,6 +189,7 @@ impl TableBuilder<'_> {
                 listener: listener.clone(),
                 routes: Box::default(),
                 is_incomplete: true,
+                unsplit: None,
             };
             table.hosts.insert(domain, host);
         }
@@ -244,6 +260,7 @@ impl CachedTable {
                 && let Some(listener) = self.listeners.get_mut(&host.listener)
                 && let Some(node) = self.nodes.edit(domain)
             {
+                host.undo_split(node);
                 remove_routes(node, &removed, listener, clusters);
                 host.routes = kept.into();
                 host.is_incomplete = true;

@@ -10,7 +10,7 @@ use torii_ir::{
 use torii_resource::{edge, http_match};
 use torii_status_proto::status::v1::Severity;
 
-use super::RouteSource;
+use super::{RouteSource, grpc};
 
 /// Why the traffic of a rule fails if [`report_zero_weights`] applies to it.
 pub(crate) const ZERO_WEIGHTS: &str = "all backends of the rule have weight 0";
@@ -76,6 +76,7 @@ pub(super) fn find<R>(
         .iter()
         .filter(|route| is_closed(route))
         .collect();
+    let has_grpc = host.routes.iter().any(|route| route.is_grpc());
     for (route, reason) in shadowed.into_iter().chain(loops) {
         if !is_closed(route) && source.warns_on(&host.domain, route) {
             let location = DiagnosticLocation {
@@ -99,6 +100,11 @@ pub(super) fn find<R>(
                 let reason = format!(
                     "answers 500 on host {}, because these requests have lost a restriction: add this route to the targetRefs of the policy that reports RequestsClosed",
                     host.domain
+                );
+                report.note_as(Severity::Error, location, field, reason);
+            } else if has_grpc && grpc::is_shadowed_by_other_kind(route, host) {
+                let reason = format!(
+                    "{reason}. The content type decides only between valid rules with the same restrictions: give both routes the same policies, or make the GRPCRoute match its services"
                 );
                 report.note_as(Severity::Error, location, field, reason);
             } else {
