@@ -288,6 +288,8 @@ pub mod label {
     pub const TUNNEL_KEY: &str = "torii.io/tunnel-key";
     /// On an ExternalService with TLS and no `caCert`: `true` accepts any server certificate.
     pub const INSECURE_SKIP_VERIFY: &str = "torii.io/insecure-skip-verify";
+    /// On a MeshExternalService: `true` resolves its hostnames as other programs on the proxy's host do.
+    pub const SYSTEM_RESOLVER: &str = "torii.io/system-resolver";
     /// The namespace of a resource that originates on Kubernetes.
     pub const NAMESPACE: &str = "k8s.kuma.io/namespace";
     /// On a generated MeshService: what generated it.

@@ -36,13 +36,14 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 12] = [
+const USER_LABELS: [&str; 13] = [
     OWNER,
     label::ZONES,
     NAMESPACES_LABEL,
     label::TUNNEL_TARGET_ZONE,
     label::TUNNEL_PORT,
     label::INSECURE_SKIP_VERIFY,
+    label::SYSTEM_RESOLVER,
     gateway_api::label::ALLOW_EXTERNAL_NAME,
     gateway_api::label::ALLOW_UNPROTECTED,
     BudgetResource::Config.label(),
@@ -149,6 +150,7 @@ pub fn check(
             ExternalService::DESCRIPTOR.name,
         ),
         (gateway_api::label::ALLOW_EXTERNAL_NAME, "a", "GatewayClass"),
+        (label::SYSTEM_RESOLVER, "a", "MeshExternalService"),
     ] {
         let Some(value) = user_labels.get(label) else {
             continue;

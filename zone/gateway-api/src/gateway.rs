@@ -104,7 +104,7 @@ pub(crate) struct GatewayListeners {
     /// Gateways with the name.
     pub(crate) owners: Vec<ListenerOwner>,
     pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
-    allows_external_name: bool,
+    pub(crate) allows_external_name: bool,
 }
 
 impl GatewayListeners {

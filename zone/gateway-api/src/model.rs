@@ -31,6 +31,8 @@ pub struct ResolvedGateway {
     pub listeners: Vec<ResolvedListener>,
     /// The certificate to present to backends that a BackendTLSPolicy applies to.
     pub client_certificate: Option<Arc<ResolvedCertificate>>,
+    /// Whether its class allows ExternalName Services, and the hosts of tenants.
+    pub allows_external_name: bool,
     /// Every Service port that the attached routes use.
     pub services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     /// Every mesh service that the attached routes use, with the number of references.

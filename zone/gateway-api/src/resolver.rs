@@ -443,6 +443,7 @@ impl GatewayResolver {
                     mesh: gateway.gateway.spec.mesh.clone(),
                     listeners,
                     client_certificate: gateway.client_certificate.clone(),
+                    allows_external_name: gateway.allows_external_name,
                     services: backends.services.clone(),
                     mesh_services: backends.mesh_services.clone(),
                     failover: self.objects.failover.gateways.get(name).cloned(),

@@ -113,6 +113,9 @@ pub enum Upstream {
         /// Whether hostnames may resolve to IPv6 addresses.
         #[serde(skip_serializing_if = "is_default")]
         ipv6: bool,
+        /// Whether the operating system resolves hostnames, to both IP families, instead of Envoy's DNS client.
+        #[serde(skip_serializing_if = "is_default")]
+        system_resolver: bool,
         /// TLS to an `ExternalName` Service.
         #[serde(skip_serializing_if = "is_default")]
         service_tls: Option<Arc<ServiceTls>>,

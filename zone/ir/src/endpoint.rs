@@ -1,6 +1,7 @@
 //! The endpoints of a cluster.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -65,6 +66,11 @@ impl Endpoint {
     /// Returns whether this is the failover port of another zone.
     pub fn is_failover(&self) -> bool {
         self.tags.contains_key(Self::FAILOVER_TAG)
+    }
+
+    /// Returns whether the proxy must resolve `host`.
+    pub fn has_hostname(&self) -> bool {
+        self.host.parse::<IpAddr>().is_err()
     }
 
     /// Returns the zone of the target instances.

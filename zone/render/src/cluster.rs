@@ -1,7 +1,5 @@
 //! Renders clusters (gateway-xds §4.1-§4.9).
 
-use std::net::IpAddr;
-
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -13,6 +11,7 @@ use torii_proto::envoy::config::cluster::v3::cluster::{
 use torii_proto::envoy::config::core::v3::{
     Http1ProtocolOptions, Http2ProtocolOptions,  TcpKeepalive,
 };
+use torii_proto::envoy::extensions::network::dns_resolver::getaddrinfo::v3::GetAddrInfoDnsResolverConfig;
 use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{
@@ -70,17 +69,19 @@ pub fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource
         Upstream::External {
             endpoints,
             ipv6,
+            system_resolver,
             service_tls,
         } => {
             let tls = service_tls
                 .as_ref()
                 .map(|tls| service::upstream(tls, system_ca));
             let (transport_socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
-            let message = Cluster {
+            let mut message = Cluster {
                 transport_socket,
                 ..message
             };
-            let body = encode_external(message, &cluster.service, endpoints, *ipv6, system_ca);
+            set_discovery(&mut message, endpoints, *ipv6, *system_resolver);
+            let body = encode_external(&message, &cluster.service, endpoints, system_ca);
             XdsResource::from_body(name, body).with_secrets(secrets.unwrap_or_default())
         }
     }
@@ -120,32 +121,52 @@ fn with_mesh_tls(mut cluster: Cluster, tls: Option<&ir::MeshTls>) -> XdsResource
     XdsResource::new(&cluster.name, &cluster).with_secrets(secrets.unwrap_or_default())
 }
 
-/// Encodes a cluster with inline endpoints, each with its own TLS settings.
-fn encode_external(
-    mut cluster: Cluster,
-    service: &str,
+/// Sets how Envoy finds the addresses of inline endpoints.
+fn set_discovery(
+    cluster: &mut Cluster,
     endpoints: &[ExternalEndpoint],
     ipv6: bool,
+    system_resolver: bool,
+) {
+    let discovery_type = |kind: DiscoveryType| Some(ClusterDiscoveryType::Type(kind as i32));
+    if !endpoints
+        .iter()
+        .any(|external| external.endpoint.has_hostname())
+    {
+        cluster.cluster_discovery_type = discovery_type(DiscoveryType::Static);
+        return;
+    }
+    // With LOGICAL_DNS, a connection tries each address of the name, but a health check only the first.
+    // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
+    let is_logical = endpoints.len() == 1 && cluster.health_checks.is_empty();
+    let (discovery, family) = match (system_resolver, ipv6) {
+        (true, _) if is_logical => (DiscoveryType::LogicalDns, DnsLookupFamily::All),
+        (_, true) => (DiscoveryType::StrictDns, DnsLookupFamily::Auto),
+        (true, false) => (DiscoveryType::StrictDns, DnsLookupFamily::V4Preferred),
+        (false, false) => (DiscoveryType::StrictDns, DnsLookupFamily::V4Only),
+    };
+    cluster.cluster_discovery_type = discovery_type(discovery);
+    cluster.set_dns_lookup_family(family);
+    if system_resolver {
+        let config = GetAddrInfoDnsResolverConfig {
+            // The next refresh repeats a lookup that has failed.
+            num_retries: wire::uint32(1),
+            ..GetAddrInfoDnsResolverConfig::default()
+        };
+        cluster.typed_dns_resolver_config = Some(wire::extension(
+            "envoy.network.dns_resolver.getaddrinfo",
+            &config,
+        ));
+    }
+}
+
+/// Encodes a cluster with inline endpoints, each with its own TLS settings.
+fn encode_external(
+    cluster: &Cluster,
+    service: &str,
+    endpoints: &[ExternalEndpoint],
     system_ca: &str,
 ) -> Bytes {
-    let all_ip = endpoints
-        .iter()
-        .all(|external| external.endpoint.host.parse::<IpAddr>().is_ok());
-    // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
-    let discovery = if all_ip {
-        DiscoveryType::Static
-    } else {
-        DiscoveryType::StrictDns
-    };
-    cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(discovery as i32));
-    if !all_ip {
-        let family = if ipv6 {
-            DnsLookupFamily::Auto
-        } else {
-            DnsLookupFamily::V4Only
-        };
-        cluster.dns_lookup_family = family as i32;
-    }
     let mut body = cluster.encode_to_vec();
     wire::append(
         &mut body,

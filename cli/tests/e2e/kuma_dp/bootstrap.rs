@@ -17,7 +17,11 @@ use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
-const INTENTIONAL_DIFFERENCES: [(&str, &str); 10] = [
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 11] = [
+    (
+        "layeredRuntime.layers.0.staticLayer.envoy.reloadable_features.getaddrinfo_no_ai_flags",
+        "a backend may listen only on ::1",
+    ),
     (
         "dynamicResources.adsConfig.grpcServices.0.envoyGrpc.retryPolicy",
         "proxies reconnect within seconds after a zone restarts",

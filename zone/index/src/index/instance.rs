@@ -1,7 +1,7 @@
 //! Maps the address of a service endpoint back to the resource that defines it.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use torii_gateway_api::{BackendUse, ServicePortUse};
@@ -196,7 +196,14 @@ impl Index {
     /// Returns whether `host` and `port` match `address`. A hostname that only Envoy resolves
     /// matches any IP address.
     fn matches_address(&self, host: &str, port: u32, address: SocketAddr) -> bool {
-        let is_match = |host: &String| parse_ip(host).is_none_or(|ip| ip == address.ip());
+        let is_match = |host: &String| match parse_ip(host) {
+            // A name such as `localhost` has an address in each IP family.
+            Some(ip) if ip.is_loopback() && host.parse::<IpAddr>().is_err() => {
+                address.ip().is_loopback()
+            }
+            Some(ip) => ip == address.ip(),
+            None => true,
+        };
         port == u32::from(address.port()) && self.context.hosts.resolve(host).iter().any(is_match)
     }
 }

@@ -130,6 +130,8 @@ pub struct ListedEndpoint {
     pub alt_names: Vec<ExternalSan>,
     /// The allowed TLS versions.
     pub tls_versions: MeshTlsVersions,
+    /// The value of the label `torii.io/system-resolver`.
+    pub system_resolver: bool,
 }
 
 /// The ExternalServices of one service.

@@ -9,6 +9,7 @@ use torii_resource::kinds::mesh_external_service::{
     ExternalDataSource, ExternalProtocol, ExternalTls, ExternalVerificationMode,
     MeshExternalServiceSpec,
 };
+use torii_resource::meta::label;
 use torii_resource::namespace::NamespaceList;
 use torii_resource::tags::{PROTOCOL, SERVICE};
 
@@ -24,6 +25,7 @@ impl IndexedExternalService {
     ) -> impl Iterator<Item = Self> {
         let (key, service) = (&port.key, &port.service);
         let namespaces = NamespaceList::from_labels(&port.identity.labels);
+        let system_resolver = port.identity.labels.get(label::SYSTEM_RESOLVER) == Some("true");
         let enabled = spec.tls.as_ref().filter(|tls| tls.enabled);
         let first_host = spec.endpoints.first().map(|first| first.address.as_str());
         let tls = enabled.map(|tls| convert_tls(tls, first_host));
@@ -55,6 +57,7 @@ impl IndexedExternalService {
                 last_known_good: None,
                 listed: Some(ListedEndpoint {
                     index,
+                    system_resolver,
                     priority: endpoint.priority.unwrap_or_default(),
                     alt_names: verification
                         .map(|settings| settings.subject_alt_names.clone())

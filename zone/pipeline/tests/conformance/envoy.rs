@@ -57,9 +57,10 @@ fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
                 .into_iter()
                 .map(|(name, mut cluster)| {
                     let fields = cluster.as_object_mut().unwrap();
-                    fields.remove("edsClusterConfig").unwrap();
-                    fields.insert("type".to_owned(), json!("STATIC"));
-                    fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
+                    if fields.remove("edsClusterConfig").is_some() {
+                        fields.insert("type".to_owned(), json!("STATIC"));
+                        fields.insert("loadAssignment".to_owned(), endpoints[&name].clone());
+                    }
                     cluster
                 }),
         );
@@ -69,7 +70,10 @@ fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
         "staticResources": { "listeners": listeners, "clusters": clusters },
         // Same as in the data plane bootstrap (gateway-xds §0.5).
         "layeredRuntime": { "layers": [
-            { "name": "kuma", "staticLayer": { "re2.max_program_size.error_level": 4_294_967_295_u32 } },
+            { "name": "kuma", "staticLayer": {
+                "re2.max_program_size.error_level": 4_294_967_295_u32,
+                "envoy.reloadable_features.getaddrinfo_no_ai_flags": true,
+            } },
         ] },
     })
 }

@@ -4,6 +4,7 @@
 mod browser;
 mod filters;
 mod fixture;
+mod hosts;
 mod large_host;
 mod manifests;
 mod routing;

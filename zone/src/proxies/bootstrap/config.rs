@@ -206,6 +206,8 @@ fn runtime_layers(proxy_type: BootstrapProxyType) -> Value {
         "staticLayer": {
             "re2.max_program_size.error_level": 4_294_967_295_u32,
             "re2.max_program_size.warn_level": 1000,
+            // Otherwise `localhost` can lack `::1` (findings/envoy-getaddrinfo-omits-ipv6-loopback.sh).
+            "envoy.reloadable_features.getaddrinfo_no_ai_flags": true,
         },
     })];
     if proxy_type == BootstrapProxyType::Gateway {

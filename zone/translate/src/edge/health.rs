@@ -146,12 +146,17 @@ impl ProbeClusters {
 
 fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
     let (mut all, mut resolves_ipv6) = (Vec::new(), None);
+    let mut all_use_system_resolver = true;
     for (cluster, endpoints) in inputs {
         match cluster.as_ref().map(|cluster| &cluster.upstream) {
             Some(Upstream::External {
-                endpoints, ipv6, ..
+                endpoints,
+                ipv6,
+                system_resolver,
+                ..
             }) => {
                 resolves_ipv6 = Some(*ipv6);
+                all_use_system_resolver &= *system_resolver;
                 all.extend(endpoints.iter().map(|external| &external.endpoint));
             }
             Some(_) => all.extend(endpoints.iter().flat_map(|own| &own.endpoints)),
@@ -176,6 +181,7 @@ fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
             let upstream = Upstream::External {
                 endpoints: external.collect(),
                 ipv6,
+                system_resolver: all_use_system_resolver,
                 service_tls: None,
             };
             (upstream, None)

@@ -157,6 +157,7 @@ fn token_endpoint(
         ir::Upstream::External {
             endpoints,
             ipv6: view.upstreams.ipv6,
+            system_resolver: false,
             service_tls: None,
         },
     )

@@ -160,6 +160,7 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
     if has_new_policies
         || before.mesh != after.mesh
         || before.ipv6 != after.ipv6
+        || previous.gateway.allows_external_name != gateway.allows_external_name
         || gateway.failover.is_some() && before.hosts != after.hosts
         || before.local_addresses != after.local_addresses
         || client_certificate(previous) != client_certificate(input)

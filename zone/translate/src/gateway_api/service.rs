@@ -59,6 +59,8 @@ pub(super) fn cluster(
                 tls: None,
             }],
             ipv6: upstreams.ipv6,
+            // A tenant must not get the names that only the gateway's host knows, or a thread for each name.
+            system_resolver: !input.gateway.allows_external_name,
             service_tls: tls,
         },
         // A sidecar would pass plaintext to an application that expects TLS.

@@ -42,6 +42,7 @@ pub(super) fn upstream(
     report: &mut Diagnostics,
 ) -> Option<Upstream> {
     let mut endpoints = Vec::new();
+    let mut system_resolver = true;
     for service in ServiceInfo::lookup(view, destination).matching_externals(destination) {
         let mut error_field = None;
         let (served, error) =
@@ -59,6 +60,10 @@ pub(super) fn upstream(
             report.error(location, field, reason);
         }
         endpoints.extend(served);
+        system_resolver &= service
+            .listed
+            .as_ref()
+            .is_some_and(|listed| listed.system_resolver);
     }
     let orders: BTreeSet<u32> = endpoints.iter().map(|entry| entry.failover_order).collect();
     for entry in &mut endpoints {
@@ -68,6 +73,7 @@ pub(super) fn upstream(
     (!endpoints.is_empty()).then_some(Upstream::External {
         endpoints,
         ipv6: view.ipv6,
+        system_resolver,
         service_tls: None,
     })
 }
