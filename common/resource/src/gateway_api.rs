@@ -46,8 +46,8 @@ pub use policy::{
     SubjectAltName,
 };
 pub use reference::{
-    BackendRef, HOST_KIND, MeshBackend, ObjectRef, ParentRef, host_references, parent_refs,
-    parse_host,
+    BackendRef, HOST_KIND, HostAddress, HostBackend, InvalidHost, MeshBackend, ObjectRef,
+    ParentRef, host_references, parent_refs, parse_host,
 };
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::gateway_api::{
-    self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta, parse_host,
+    self as api, BackendPort, HostAddress, HostBackend, MeshBackend, NamespacedName, SourceMeta,
+    parse_host,
 };
 use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
@@ -154,8 +155,9 @@ impl RouteBackends<'_, '_> {
     }
 
     fn host(&mut self, reference: &api::BackendRef) -> Result<BackendTarget, ApiFailure> {
-        let fail =
-            |reason, cause| ApiFailure::new(reason, format!("Host {:?} {cause}", reference.name));
+        let fail = |reason, cause: &str| {
+            ApiFailure::new(reason, format!("Host {:?} {cause}", reference.name))
+        };
         if self.route.is_tenant && !self.allows_any_host() {
             return Err(fail(
                 "RefNotPermitted",
@@ -168,20 +170,37 @@ impl RouteBackends<'_, '_> {
                 "cannot be used by a UDPRoute: use a Service with endpoints",
             ));
         }
-        let invalid = |cause| fail("BackendNotFound", cause);
+        let invalid = |cause: &str| fail("BackendNotFound", cause);
         if reference.namespace.is_some() {
             return Err(invalid("is in no namespace: remove the namespace"));
         }
-        let name = parse_host(&reference.name).ok_or_else(|| {
-            invalid("is not a DNS name or IP address: remove any scheme, port or path")
-        })?;
+        let host = HostBackend::parse(&reference.name, reference.port.map(u64::from))
+            .map_err(|error| invalid(&error.to_string()))?;
+        let (name, port) = match host.address {
+            HostAddress::Tcp(name, port) => (name, u32::from(port)),
+            // The proxy's own sockets give access to its keys, so no class can allow this.
+            HostAddress::Unix(_) if self.route.is_tenant => {
+                return Err(fail(
+                    "RefNotPermitted",
+                    "is a Unix socket, and whoever added it may not change all gateways: use a Service",
+                ));
+            }
+            HostAddress::Unix(path) => (path, 0),
+        };
+        let usage = match self.usage {
+            usage if !host.is_h2c => usage,
+            BackendUse::Http | BackendUse::Grpc => BackendUse::Grpc,
+            _ => {
+                return Err(fail(
+                    "UnsupportedProtocol",
+                    "gets connections, not HTTP requests: remove h2c://",
+                ));
+            }
+        };
         let target = BackendTarget::Service(ServicePortUse {
             service: NamespacedName::new("", &name),
-            port: reference
-                .port
-                .filter(|port| (1..=65_535).contains(port))
-                .ok_or_else(|| invalid("needs a port"))?,
-            usage: self.usage,
+            port,
+            usage,
             scope: FailoverScope::Gateway,
         });
         self.used.insert(target.clone());

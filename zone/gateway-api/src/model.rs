@@ -333,9 +333,9 @@ pub enum BackendUse {
 /// A port of a Service or host, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServicePortUse {
-    /// The Service. Without a namespace, the DNS name or IP address of a host.
+    /// The Service. Without a namespace, the DNS name, IP address or socket path of a host.
     pub service: NamespacedName,
-    /// The port of the Service.
+    /// The port of the Service. 0 for a Unix socket.
     pub port: u32,
     /// The protocol of the routes.
     pub usage: BackendUse,

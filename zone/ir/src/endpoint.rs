@@ -43,9 +43,9 @@ impl Endpoints {
 /// An address that receives traffic. Ordered by host, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Endpoint {
-    /// An IP address without brackets, or a DNS name.
+    /// An IP address without brackets, a DNS name, or the path of a Unix socket.
     pub host: String,
-    /// From 1 to 65535.
+    /// From 1 to 65535, or 0 for a Unix socket.
     pub port: u32,
     /// Relative to the weights of the other endpoints.
     pub weight: u32,
@@ -70,7 +70,12 @@ impl Endpoint {
 
     /// Returns whether the proxy must resolve `host`.
     pub fn has_hostname(&self) -> bool {
-        self.host.parse::<IpAddr>().is_err()
+        !self.is_unix_socket() && self.host.parse::<IpAddr>().is_err()
+    }
+
+    /// Returns whether `host` is a path. No source but a `Host` backend can name one, whatever its address.
+    pub fn is_unix_socket(&self) -> bool {
+        self.port == 0 && self.source.resource.kind == "Host"
     }
 
     /// Returns the zone of the target instances.
@@ -86,10 +91,12 @@ impl Endpoint {
 }
 
 impl fmt::Display for Endpoint {
-    /// Writes `HOST:PORT`, with brackets around an IPv6 address.
+    /// Writes `HOST:PORT`, with brackets around an IPv6 address, or `unix:PATH`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port, .. } = self;
-        if host.contains(':') {
+        if self.is_unix_socket() {
+            write!(f, "unix:{host}")
+        } else if host.contains(':') {
             write!(f, "[{host}]:{port}")
         } else {
             write!(f, "{host}:{port}")

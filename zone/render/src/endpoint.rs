@@ -10,7 +10,8 @@ use prost::Message as _;
 
 use torii_core::tags::SERVICE;
 use torii_ir::{Affinity, Endpoint, Endpoints, ExternalEndpoint, Localities, name};
-use torii_proto::envoy::config::core::v3::Locality;
+use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
+use torii_proto::envoy::config::core::v3::{Address, Locality, Pipe};
 use torii_proto::envoy::config::endpoint::v3::cluster_load_assignment::Policy;
 use torii_proto::envoy::config::endpoint::v3::endpoint::HealthCheckConfig;
 use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
@@ -176,6 +177,18 @@ fn encode_locality(
     group
 }
 
+fn envoy_address(endpoint: &Endpoint) -> Address {
+    if !endpoint.is_unix_socket() {
+        return wire::address(&endpoint.host, endpoint.port);
+    }
+    Address {
+        address: Some(AddressKind::Pipe(Pipe {
+            path: endpoint.host.clone(),
+            ..Pipe::default()
+        })),
+    }
+}
+
 fn encode_lb_endpoint(address: &Endpoint, is_fallback: bool) -> Vec<u8> {
     // For automatic host rewrite, Envoy uses the address unless the endpoint has a hostname.
     let hostname =
@@ -183,7 +196,7 @@ fn encode_lb_endpoint(address: &Endpoint, is_fallback: bool) -> Vec<u8> {
     let mut body = LbEndpoint {
         load_balancing_weight: wire::uint32(address.weight),
         host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {
-            address: Some(wire::address(&address.host, address.port)),
+            address: Some(envoy_address(address)),
             hostname: hostname.unwrap_or_default().to_owned(),
             // The host may be gone for good, and the cluster would then need the whole timeout of
             // a health check to warm.

@@ -100,7 +100,7 @@ pub struct BackendRef {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// Name of the Service, the DNS name or IP address of a Host, or the `kuma.io/service` tag of a
-    /// mesh service. Required.
+    /// mesh service. A Host can also be `unix:PATH`, and start with `h2c://` for HTTP/2. Required.
     pub name: String,
     /// Defaults to the namespace of the route. Another one needs a ReferenceGrant.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,6 +134,76 @@ pub fn parse_host(host: &str) -> Option<String> {
     }
     let name = hostname::normalize(host.strip_suffix('.').unwrap_or(host))?;
     (!name.starts_with('*')).then(|| host.to_ascii_lowercase())
+}
+
+/// The longest path that fits in Linux's `sockaddr_un`, in bytes.
+const MAX_SOCKET_PATH: usize = 107;
+
+/// A backend of the kind [`HOST_KIND`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostBackend {
+    /// Where it listens.
+    pub address: HostAddress,
+    /// Whether it speaks HTTP/2 without TLS.
+    pub is_h2c: bool,
+}
+
+/// Where a [`HostBackend`] listens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HostAddress {
+    /// A result of [`parse_host`], and a port other than 0.
+    Tcp(String, u16),
+    /// The absolute path of a Unix socket on the gateway's host.
+    Unix(String),
+}
+
+/// Why a reference is no [`HostBackend`]. The text follows its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidHost {
+    /// The name is of no known form.
+    #[error(
+        "is not a DNS name, an IP address or unix:PATH: remove any port, path or scheme other than h2c://"
+    )]
+    Name,
+    /// The port is missing or out of range.
+    #[error("needs a port")]
+    Port,
+    /// A Unix socket has an unusable path, or a port.
+    #[error(
+        "needs an absolute path of at most {MAX_SOCKET_PATH} ASCII characters without spaces, and no port"
+    )]
+    Socket,
+}
+
+impl HostBackend {
+    /// Parses the name `[h2c://]HOST` with a port, or `[h2c://]unix:PATH` without one.
+    ///
+    /// # Errors
+    /// Returns which part is invalid.
+    pub fn parse(name: &str, port: Option<u64>) -> Result<Self, InvalidHost> {
+        let after_scheme = name.strip_prefix("h2c://");
+        let rest = after_scheme.unwrap_or(name);
+        let address = if let Some(path) = rest.strip_prefix("unix:") {
+            let is_valid = path.starts_with('/')
+                && path.len() <= MAX_SOCKET_PATH
+                && path.bytes().all(|byte| byte.is_ascii_graphic());
+            if !is_valid || port.is_some() {
+                return Err(InvalidHost::Socket);
+            }
+            // `unix:///PATH` is just as common.
+            HostAddress::Unix(format!("/{}", path.trim_start_matches('/')))
+        } else {
+            let host = parse_host(rest).ok_or(InvalidHost::Name)?;
+            let Some(Ok(port @ 1..)) = port.map(u16::try_from) else {
+                return Err(InvalidHost::Port);
+            };
+            HostAddress::Tcp(host, port)
+        };
+        Ok(Self {
+            address,
+            is_h2c: after_scheme.is_some(),
+        })
+    }
 }
 
 /// A reference to a service in a mesh.

@@ -164,6 +164,10 @@ fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
         }
     }
     all.retain(|endpoint| endpoint.counts_for_health(zone));
+    // A cluster that resolves names cannot have a Unix socket.
+    if all.iter().any(|endpoint| endpoint.has_hostname()) {
+        all.retain(|endpoint| !endpoint.is_unix_socket());
+    }
     all.sort_unstable();
     all.dedup_by_key(|endpoint| (endpoint.host.clone(), endpoint.port));
     let local = all.into_iter().map(|endpoint| ir::Endpoint {

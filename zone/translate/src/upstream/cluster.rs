@@ -215,6 +215,9 @@ fn common_hostname(upstream: &Upstream) -> Option<&str> {
     let Upstream::External { endpoints, .. } = upstream else {
         return None;
     };
+    if endpoints.first()?.endpoint.is_unix_socket() {
+        return Some("localhost");
+    }
     let mut hosts = endpoints.iter().map(|external| &external.endpoint.host);
     let first = hosts.next()?;
     dns_name(first).filter(|_| hosts.all(|host| host == first))

@@ -13,7 +13,7 @@ use super::shape::{
 use super::values::{
     core_reference, distinct_sections, dns_name, gateway_reference, hostname, local_reference, port,
 };
-use crate::gateway_api::{EDGE_GROUP, HOST_KIND, parse_host};
+use crate::gateway_api::{EDGE_GROUP, HOST_KIND, HostBackend};
 
 /// Maximum number of matches in all rules of a route.
 const MAX_MATCHES: usize = 128;
@@ -134,10 +134,11 @@ fn backend() -> CrdShape {
     // Torii's own kind, which the CRDs cannot check.
     let backend = backend.rule(|backend| {
         let is_host = backend["group"] == EDGE_GROUP && backend["kind"] == HOST_KIND;
-        let has_name = backend["name"].as_str().and_then(parse_host).is_some();
+        let name = backend["name"].as_str().unwrap_or_default();
+let is_valid = HostBackend::parse(name, backend["port"].as_u64()).is_ok();
         require(
-            !is_host || has_name && has(backend, "port") && !has(backend, "namespace"),
-            "a Host needs a DNS name or IP address in name, a port, and no namespace, as in {name: app.internal, port: 3000}",
+            !is_host || is_valid && !has(backend, "namespace"),
+            "a Host needs a DNS name or IP address in name, a port, and no namespace, as in {name: app.internal, port: 3000}, or only the name unix:/PATH. Either name can start with h2c://",
         )
     });
     backend.rule(|backend| {

@@ -2,6 +2,9 @@
 
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{TcpListener, ToSocketAddrs as _};
+use std::os::unix::net::UnixListener;
+use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -39,6 +42,25 @@ fn host_is_reached_at_any_address_of_its_name() {
             served.exchange(&request("http://a.com/")).status,
             200,
             "{address}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn unix_socket_gets_protocol_of_its_scheme() {
+    for (scheme, expected) in [("", "GET / HTTP/1.1"), ("h2c://", "PRI * HTTP/2.0")] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("app.sock");
+        let listener = UnixListener::bind(&path).unwrap();
+        let (sender, received) = channel();
+        std::thread::spawn(move || sender.send(answer(listener.accept().unwrap().0)));
+        let fields = format!("name: '{scheme}unix:{}'", path.display());
+        let mut served = ServedGateway::start(&[gateway(HTTP), host_route("a", &fields)]);
+        served.exchange(&request("http://a.com/"));
+        assert_eq!(
+            received.recv_timeout(Duration::from_secs(60)).unwrap(),
+            expected
         );
     }
 }

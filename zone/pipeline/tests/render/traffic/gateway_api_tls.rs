@@ -293,6 +293,26 @@ fn host_backend_of_tenant_needs_label_of_class() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn label_of_class_gives_tenant_no_unix_socket() {
+    let mut network = Network::new();
+    let label = "name: torii\nlabels: {torii.io/allow-external-name: 'true'}";
+    let class = gateway("listeners: [{name: http, port: 8080, protocol: HTTP}]");
+    let mut documents = vec![class.replacen("name: torii", label, 1)];
+    for (name, labels) in [("admin", ""), ("team", "torii.io/tenant: 'true'")] {
+        documents.push(format!(
+            "type: HTTPRoute\nname: {name}.ns\nlabels: {{{labels}}}\nspec: {{parentRefs: [{{name: edge}}], hostnames: [{name}.test],
+              rules: [{{backendRefs: [{{group: torii.io, kind: Host, name: 'unix:/missing.sock'}}]}}]}}"
+        ));
+    }
+    start(&mut network, &documents);
+    let statuses = ["admin", "team"]
+        .map(|name| network.status(8080, "GET /", &[&format!("host: {name}.test")]));
+    // Only the first request gets as far as a connection attempt.
+    assert_eq!(statuses, [503, 500]);
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn backend_tls_policy_verifies_server_and_presents_client_certificate() {
     let mut network = Network::new();
     https_app(&network, 7000, true);
