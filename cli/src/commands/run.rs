@@ -2,6 +2,7 @@
 //! child process (decision 042).
 
 mod admin;
+mod backend;
 mod files;
 pub(super) mod gateways;
 mod host;

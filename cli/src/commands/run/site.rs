@@ -8,10 +8,11 @@ use clap::Args;
 use http::Uri;
 use serde_json::{Value, json};
 use torii_auth::local_ca::{self, CA_CERTIFICATE};
-use torii_resource::gateway_api::{EDGE_GROUP, GLOBAL_CLASS, HOST_KIND, MESH_GROUP, parse_host};
+use torii_resource::gateway_api::GLOBAL_CLASS;
 use torii_resource::hostname;
 use torii_runtime::clock;
 
+use super::backend::{Backend, BackendArgs};
 use super::host::DataDir;
 use crate::commands::create::tls_secret;
 use crate::error::Failure;
@@ -43,9 +44,8 @@ pub(super) struct SiteArgs {
     #[arg(long, value_name = "HOST[:PORT]", requires = "to", value_parser = parse_from)]
     from: Option<Endpoint>,
 
-    /// The application. With https://, its certificate is verified with the host's CAs
-    #[arg(long, value_name = "HOST:PORT", requires = "from", value_parser = parse_to)]
-    to: Option<Endpoint>,
+    #[command(flatten)]
+    backend: BackendArgs,
 
     /// PEM file with the certificate for --from. It is applied again when it changes [default: a local CA
     /// for names such as localhost or shop.test, and otherwise ACME]
@@ -72,15 +72,15 @@ pub(super) struct SiteArgs {
 
 /// A host and port, and whether they have TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Endpoint {
-    host: String,
-    port: u16,
-    has_tls: bool,
+pub(super) struct Endpoint {
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) has_tls: bool,
 }
 
 impl Endpoint {
     /// Parses `[SCHEME://]HOST[:PORT]`.
-    fn parse(text: &str, default_scheme: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str, default_scheme: &str) -> Option<Self> {
         let (scheme, rest) = text.split_once("://").unwrap_or((default_scheme, text));
         let uri: Uri = format!("{scheme}://{rest}").parse().ok()?;
         let (has_tls, default_port) = match scheme {
@@ -124,11 +124,6 @@ fn parse_from(text: &str) -> Result<Endpoint, &'static str> {
     from.ok_or("expected a DNS name without a path, such as shop.example.com or localhost:8443")
 }
 
-fn parse_to(text: &str) -> Result<Endpoint, &'static str> {
-    let to = Endpoint::parse(text, "http").filter(|to| parse_host(&to.host).is_some());
-    to.ok_or("expected a host and port without a path, such as app.internal:3000 or localhost:3000")
-}
-
 /// Where the certificate comes from.
 #[derive(Debug, PartialEq, Eq)]
 enum Certificate {
@@ -141,7 +136,7 @@ enum Certificate {
 #[derive(Debug)]
 pub(super) struct Site {
     from: Endpoint,
-    to: Endpoint,
+    to: Backend,
     /// `None` for plain HTTP.
     certificate: Option<Certificate>,
     redirect_port: Option<u16>,
@@ -150,9 +145,10 @@ pub(super) struct Site {
 impl SiteArgs {
     /// Returns the site, or `None` without `--from`.
     pub(super) fn resolve(&self) -> Result<Option<Site>, Failure> {
-        let Some((from, to)) = self.from.clone().zip(self.to.clone()) else {
+        let Some(from) = self.from.clone() else {
             return Ok(None);
         };
+        let to = self.backend.resolve()?;
         let is_local = !from.host.contains('.')
             || LOCAL_DOMAINS
                 .iter()
@@ -174,13 +170,12 @@ impl SiteArgs {
         let needs_port_80 =
             from.has_tls && from.port == 443 || matches!(certificate, Some(Certificate::Acme(_)));
         let redirect_port = self.http_port.or_else(|| needs_port_80.then_some(80));
-        let is_own_host =
-            to.host == "localhost" || to.host.parse().is_ok_and(|own: IpAddr| own.is_loopback());
-        if is_own_host && (to.port == from.port || Some(to.port) == redirect_port) {
-            return Err(Failure::Usage(format!(
-                "the gateway and the application both use port {}: change --from or --to",
-                to.port
-            )));
+        for port in redirect_port.into_iter().chain([from.port]) {
+            if to.uses_local_port(port) {
+                return Err(Failure::Usage(format!(
+                    "the gateway and the application both use port {port}: change --from or --to"
+                )));
+            }
         }
         if redirect_port == Some(from.port) {
             return Err(Failure::Usage(format!(
@@ -200,10 +195,12 @@ impl SiteArgs {
 impl Site {
     /// Returns the files that the resources depend on.
     pub(super) fn files(&self) -> Vec<PathBuf> {
-        match &self.certificate {
+        let mut files = match &self.certificate {
             Some(Certificate::Files { cert, key }) => vec![cert.clone(), key.clone()],
             _ => Vec::new(),
-        }
+        };
+        files.extend(self.to.ca.clone());
+        files
     }
 
     /// Returns the resources without the private key, as YAML.
@@ -253,7 +250,7 @@ impl Site {
 
     /// Returns what to tell the user once the site is served.
     pub(super) fn summary(&self, dir: &DataDir) -> String {
-        let mut text = format!("Serving {} from {}", self.from.url(), self.to.url());
+        let mut text = format!("Serving {} from {}", self.from.url(), self.to);
         if self.certificate == Some(Certificate::LocalCa) {
             let ca = dir.file(LOCAL_CA_DIR).join(CA_CERTIFICATE);
             text.push_str(&format!(
@@ -265,7 +262,11 @@ impl Site {
     }
 
     fn yaml(&self, secret: Option<Value>) -> Result<String, Failure> {
-        let documents = self.documents().into_iter().chain(secret);
+        let documents = self
+            .documents()
+            .into_iter()
+            .chain(self.to.service()?)
+            .chain(secret);
         let documents: Result<Vec<_>, _> = documents.map(|document| to_yaml(&document)).collect();
         Ok(documents?.join("---\n"))
     }
@@ -295,32 +296,14 @@ impl Site {
             listeners[0]["tls"] = tls;
         }
         listeners.extend(self.redirect_port.map(|port| listener("http", port)));
-        let backend = if to.has_tls {
-            json!({"group": MESH_GROUP, "kind": "MeshExternalService", "name": "app"})
-        } else {
-            json!({"group": EDGE_GROUP, "kind": HOST_KIND, "name": to.host, "port": to.port})
-        };
-        let mut rule = json!({"backendRefs": [backend]});
-        // A server with its own certificate expects its own name.
-        if to.has_tls && to.host.parse::<IpAddr>().is_err() {
-            rule["filters"] = json!([{"type": "URLRewrite", "urlRewrite": {"hostname": to.host}}]);
-        }
         let mut documents = vec![
             object(
                 "Gateway",
                 "edge",
                 json!({"gatewayClassName": GLOBAL_CLASS, "listeners": listeners}),
             ),
-            route("app", main, rule),
+            route("app", main, to.rule()),
         ];
-        if to.has_tls {
-            let service = json!({
-                "match": {"port": 80, "protocol": "http"},
-                "endpoints": [{"address": to.host, "port": to.port}],
-                "tls": {"enabled": true},
-            });
-            documents.push(json!({"type": "MeshExternalService", "mesh": "default", "name": "app", "spec": service}));
-        }
         if self.redirect_port.is_some() {
             let redirect = json!({"scheme": "https", "port": from.port, "statusCode": 308});
             let rule =
@@ -370,7 +353,15 @@ mod tests {
             ),
             ("http://shop.example.com", None, None),
         ] {
-            for to in ["localhost:3000", "https://app.internal", "[fd00::1]:80"] {
+            for to in [
+                "localhost:3000",
+                "https://app.internal",
+                "[fd00::1]:80",
+                "h2c://[::1]:50051",
+                "unix:/run/app.sock",
+                "h2c://a:1,h2c://b:1",
+                "https://a --to=https://10.0.0.1",
+            ] {
                 let site = site(&format!("--to={to} --from {from}")).unwrap();
                 assert_eq!(
                     (&site.certificate, site.redirect_port),
@@ -396,6 +387,12 @@ mod tests {
             ("--from=a.test --to=jo@a:1", "host and port"),
             ("--from=a.test --to=grpc://a:1", "host and port"),
             ("--from=a.test --to=0.0.0.0:3000", "localhost:3000"),
+            ("--from=a.test --to=a:1,[::1]:443", "change --from or --to"),
+            ("--from=a.test --to=unix:app.sock", "absolute path"),
+            ("--from=a.test --to=h2c://https://a", "host and port"),
+            ("--from=a.test --to=a:1,https://b", "same scheme"),
+            ("--from=a.test --to=a:1,unix:/a", "only address"),
+            ("--from=a.test --to=a:1 --to-ca=ca.crt", "add https://"),
             ("--from=a.test --to=localhost:80", "change --from or --to"),
             (
                 "--from=http://a.test --to=a:1 --acme=letsencrypt",
