@@ -1,13 +1,14 @@
 //! The Gateway API features that Torii's GatewayClasses publish.
 
 /// The names for `status.supportedFeatures`, which the API requires to be sorted. The conformance
-/// suite runs the tests of exactly these. Retries are missing because the standard CRDs of 1.6 drop
-/// their field, and `HTTPRouteExternalAuth` because 1.6 has no such feature.
+/// suite runs the tests of exactly these. Retries have their names of 1.7, because the standard CRDs of
+/// 1.6 drop their field. `HTTPRouteExternalAuth` is missing because 1.6 has no such feature.
 pub(super) const SUPPORTED_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
     "BackendTLSPolicySANValidation",
     "GRPCRoute",
     "GRPCRouteNamedRouteRule",
+    "GRPCRouteRequestHeaderModifier",
     "Gateway",
     "GatewayAddressEmpty",
     "GatewayBackendClientCertificate",
@@ -17,6 +18,7 @@ pub(super) const SUPPORTED_FEATURES: &[&str] = &[
     "GatewayHTTPSListenerDetectMisdirectedRequests",
     "GatewayInfrastructure",
     "GatewayPort8080",
+    "GatewayRouteHostnameIntersectionPrecedence",
     "GatewayStaticAddresses",
     "HTTPRoute",
     "HTTPRoute303RedirectStatusCode",
@@ -41,6 +43,8 @@ pub(super) const SUPPORTED_FEATURES: &[&str] = &[
     "HTTPRouteRequestPercentageMirror",
     "HTTPRouteRequestTimeout",
     "HTTPRouteResponseHeaderModification",
+    "HTTPRouteRetryCodes",
+    "HTTPRouteRetryConnectionError",
     "HTTPRouteSchemeRedirect",
     "ListenerSet",
     "ReferenceGrant",
