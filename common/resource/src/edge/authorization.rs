@@ -155,7 +155,7 @@ pub struct GrpcAuthorization {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ForwardBody {
-    /// Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no body.
+    /// Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0 sends no body.
     pub max_size: u32,
 }
 
@@ -305,8 +305,6 @@ impl ExternalService {
             "needs the protocol GRPC",
         );
         checker.duration_between("timeout", self.timeout, (1, 60_000), "1ms to 1m");
-        let size = self.forward_body.as_ref().map(|body| body.max_size);
-        checker.range("forwardBody.maxSize", size, 0, 65_535);
         let readable =
             |name: &String, checker: &mut FieldChecker<'_>| checker.read_header("", name);
         checker.optional("grpc", self.grpc.as_ref(), |grpc, checker| {

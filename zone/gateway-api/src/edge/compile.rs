@@ -27,6 +27,8 @@ const LOGIN_PROXY_HEADERS: [&str; 6] = [
     "x-forwarded-proto",
 ];
 const DEFAULT_EXTERNAL_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// Envoy buffers the body, and no route may make it buffer more than it does for retries.
+const MAX_FORWARDED_BODY_BYTES: u32 = 1 << 20;
 const DEFAULT_MIN_COMPRESSED_BYTES: u64 = 1_024;
 
 /// Reads the objects that one policy refers to. They must have been written in the same place as the
@@ -442,7 +444,7 @@ fn external(
         max_body_bytes: service
             .forward_body
             .as_ref()
-            .map(|body| body.max_size)
+            .map(|body| body.max_size.min(MAX_FORWARDED_BODY_BYTES))
             .filter(|size| *size > 0),
         timeout: service.timeout.map_or(DEFAULT_EXTERNAL_TIMEOUT, duration),
         fails_open: service.on_error == Some(spec::FailureAction::Allow),

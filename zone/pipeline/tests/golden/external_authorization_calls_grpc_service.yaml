@@ -22,4 +22,4 @@ type: AuthorizationPolicy
 name: check.ns
 spec:
   targetRefs: [{kind: HTTPRoute, name: shop}]
-  external: {protocol: GRPC, backendRef: {name: auth, port: 80}, forwardBody: {maxSize: 1024}, timeout: 2s, onError: Allow}
+  external: {protocol: GRPC, backendRef: {name: auth, port: 80}, forwardBody: {maxSize: 2000000}, timeout: 2s, onError: Allow}

@@ -255,7 +255,10 @@ fn external_auth() -> CrdShape {
             "backendRef",
             core_reference("Service").with("port", port()).required(),
         ),
-        ("forwardBody", object([("maxSize", integer(0..=65_535))])),
+        (
+            "forwardBody",
+            object([("maxSize", integer(0..=2_147_483_647))]),
+        ),
         ("grpc", object([("allowedHeaders", names())])),
         ("http", http),
         ("protocol", one_of(["GRPC", "HTTP"]).required()),
