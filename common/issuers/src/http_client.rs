@@ -25,7 +25,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// Does not name the address, which would tell a tenant what an internal name resolves to.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "not a public address: use a public server, or ask an administrator to add its network to --tenant-networks"
+    "not a public address: use a public server, or ask an administrator to add its network to --tenant-networks (controlPlane.tenantNetworks in Helm)"
 )]
 struct PrivateAddress;
 

@@ -177,6 +177,8 @@ controlPlane:
     maxSize: 20
     # Number of rotated files to keep.
     maxBackups: 4
+  # Private networks, as CIDRs, in which the issuers and ACME CAs of tenants may be. Sets `--tenant-networks`.
+  tenantNetworks: []
   # Additional environment variables for the control plane containers. `TORII_GLOBAL_*` and `TORII_ZONE_*` variables set
   # the flags of `torii global run` and `torii zone run`.
   envVars: {}

@@ -120,6 +120,10 @@ readinessProbe:
 {{- $_ := set $defaults $flag "-" }}
 {{- end }}
 {{- end }}
+{{- with .Values.controlPlane.tenantNetworks }}
+{{- $_ := set $defaults "TORII_GLOBAL_TENANT_NETWORKS" (join "," .) }}
+{{- $_ := set $defaults "TORII_ZONE_TENANT_NETWORKS" (join "," .) }}
+{{- end }}
 {{- range $name, $value := mergeOverwrite $defaults (.Values.controlPlane.envVars | default dict) }}
 - name: {{ $name }}
   value: {{ $value | quote }}
