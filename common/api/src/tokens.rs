@@ -31,6 +31,8 @@ use crate::server::problem::{Problem, title};
 const REASON_EMPTY: &str = "cannot be empty";
 const REASON_UNPRINTABLE: &str =
     "must contain only letters, digits, punctuation and spaces, and be at most 253 characters long";
+/// The tags of a Gateway's proxies contain its name, of up to 253 characters, and its namespace.
+const MAX_TAG_VALUE_CHARS: usize = 512;
 
 /// Issues a token for a data plane proxy.
 #[utoipa::path(
@@ -72,10 +74,21 @@ fn check_dataplane_request(
                 r#"must be one of ["sidecar", "delegated-gateway", "builtin-gateway", "dataplane", "ingress", "egress"]"#,
             );
     }
-    let tags = body.tags.iter().flatten();
-    let tags = tags.flat_map(|(tag, values)| values.iter().chain([tag]));
-    let names = [&body.name, &body.mesh, &body.workload];
-    check_printable("name", names.into_iter().chain(tags), &mut violations);
+    let mut names = vec![&body.name, &body.mesh, &body.workload];
+    for (tag, values) in body.tags.iter().flatten() {
+        names.push(tag);
+        if !values
+            .iter()
+            .all(|value| is_printable_up_to(value, MAX_TAG_VALUE_CHARS))
+        {
+            let reason = format!(
+                "each value must be at most {MAX_TAG_VALUE_CHARS} letters, digits, punctuation marks and spaces"
+            );
+            violations.add("tags", reason);
+            break;
+        }
+    }
+    check_printable("name", names, &mut violations);
     let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
     reject_violations(violations)?;
     authz::tokens::check_dataplane(&request.permissions(), &request.api.mode, body)?;
@@ -216,7 +229,11 @@ fn check_printable<'a>(
 
 /// Returns whether a token can have `text` as a name or a group.
 pub(crate) fn is_valid_name(text: &str) -> bool {
-    text.chars().count() <= 253 && text.chars().all(is_printable)
+    is_printable_up_to(text, 253)
+}
+
+fn is_printable_up_to(text: &str, max_chars: usize) -> bool {
+    text.chars().count() <= max_chars && text.chars().all(is_printable)
 }
 
 fn is_printable(c: char) -> bool {
