@@ -191,6 +191,10 @@ impl MeshCaCommand {
             .run(client, client.revision().await?, keys, terminal)
             .await;
         result.status.done = is_confirmed(&result.status);
+        // What does not hold the rotation up would be repeated in each phase.
+        if result.status.done {
+            result.status.problems.clear();
+        }
         result.finish(false).map(drop).inspect_err(|_| {
             let advice = "the rotation is paused. Fix what is listed above, and run the command again. Delete a zone that is gone \
                           for good, or such a proxy with --context ZONE, or leave this phase with --force";
