@@ -29,8 +29,8 @@ pub struct ResolvedFailover {
     pub port: u32,
     /// The other zones to which this one may send.
     pub targets: ZoneList,
-    /// The other zones that may send to this one. Empty if the port is in use.
-    pub clients: Vec<String>,
+    /// The other zones that may send to this one. None if the port is in use.
+    pub clients: ZoneList,
     /// What else has the port.
     pub(crate) conflict: Option<String>,
     pub(crate) mesh: Arc<str>,
@@ -40,6 +40,11 @@ impl ResolvedFailover {
     /// Returns whether this zone may send to any other.
     pub fn sends(&self) -> bool {
         self.targets != ZoneList::NONE
+    }
+
+    /// Returns whether any other zone may send to this one.
+    pub fn receives(&self) -> bool {
+        self.clients != ZoneList::NONE
     }
 
     /// Returns the zones that may serve a Service port, or `None` if there are none.
@@ -183,7 +188,7 @@ impl FailoverTable {
         let offers = self.offers(gateway, used);
         let mut service = match local {
             Some(local) => ResolvedService {
-                is_offered: !failover.clients.is_empty(),
+                is_offered: failover.receives(),
                 ..local
             },
             None => ResolvedService {

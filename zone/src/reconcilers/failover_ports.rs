@@ -54,8 +54,10 @@ impl FailoverPortReconciler {
 
     /// Returns the resource of a Gateway, or `None` if its proxies do not open the port.
     fn desired(&self, view: &View, gateway: &ResolvedGateway, all: &StatusMap) -> Option<Resource> {
-        let failover = gateway.failover.as_deref();
-        let failover = failover.filter(|failover| !failover.clients.is_empty())?;
+        let failover = gateway
+            .failover
+            .as_deref()
+            .filter(|policy| policy.receives())?;
         let mesh = view.get(&ResourceKey::of::<Mesh>("", &gateway.mesh))?;
         mesh_ca::enabled_backend(&mesh.decode::<Mesh>().ok()?)?;
         let drains = ZoneDrain::keys(&self.zone);

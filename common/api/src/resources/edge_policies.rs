@@ -256,7 +256,9 @@ fn failover_zones(key: &ResourceKey, spec: &[u8]) -> BTreeSet<String> {
     let failover = policy.flatten().and_then(|policy| policy.failover);
     let mut zones = BTreeSet::new();
     for entry in failover.into_iter().flat_map(|failover| failover.zones) {
-        zones.extend(entry.from);
+        if let ZoneList::Named(from) = entry.from {
+            zones.extend(from);
+        }
         if let Some(ZoneList::Named(to)) = entry.to {
             zones.extend(to);
         }

@@ -68,8 +68,8 @@ pub struct Failover {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct FailoverZones {
-    /// The zones that accept the requests. Required.
-    pub from: Vec<String>,
+    /// The list of zones that accept the requests, or `Any` in the only entry. Required.
+    pub from: ZoneList,
     /// A list of zones, the preferred one first, or `Any`. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<ZoneList>,
@@ -107,6 +107,12 @@ impl ZoneList {
                 Self::Named(both.cloned().collect())
             }
         }
+    }
+}
+
+impl Default for ZoneList {
+    fn default() -> Self {
+        Self::NONE
     }
 }
 
@@ -159,7 +165,7 @@ impl Failover {
     pub fn zones_from(&self, from: &str) -> &ZoneList {
         static NONE: ZoneList = ZoneList::NONE;
         let mut entries = self.zones.iter();
-        let entry = entries.find(|entry| entry.from.iter().any(|own| own == from));
+        let entry = entries.find(|entry| entry.from.contains(from));
         entry.and_then(|entry| entry.to.as_ref()).unwrap_or(&NONE)
     }
 
@@ -169,7 +175,13 @@ impl Failover {
         checker.reject_if(self.port == Some(PROBE_PORT), "port", reason);
         let mut sources = BTreeSet::new();
         checker.entries("zones", &self.zones, 0, |entry, checker| {
-            check_zones("from", &entry.from, &mut sources, checker);
+            match &entry.from {
+                ZoneList::Any => {
+                    let reason = "can be Any only in the only entry: list the zones";
+                    checker.reject_if(self.zones.len() > 1, "from", reason);
+                }
+                ZoneList::Named(from) => check_zones("from", from, &mut sources, checker),
+            }
             match &entry.to {
                 Some(ZoneList::Any) => {}
                 Some(ZoneList::Named(to)) => check_zones("to", to, &mut BTreeSet::new(), checker),
@@ -190,7 +202,7 @@ fn check_zones(
         checker.reject_if(
             !is_name,
             "",
-            "must be the name of a zone. For all zones, write `to: Any` without brackets",
+            "must be the name of a zone. For all zones, write `Any` without brackets",
         );
         let is_repeated = !seen.insert(zone.clone());
         checker.reject_if(is_repeated, "", "is listed twice: remove one");

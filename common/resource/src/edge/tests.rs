@@ -55,6 +55,7 @@ GlobalTrafficPolicy spec.failover.port {targetRefs: [{kind: HTTPRoute, name: a}]
 GlobalTrafficPolicy spec.failover.port {targetRefs: [{kind: Gateway, name: a}], failover: {port: 9902}}
 GlobalTrafficPolicy spec.failover.zones[0].to {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a]}]}}
 GlobalTrafficPolicy spec.failover.zones[0].to[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: [Any]}]}}
+GlobalTrafficPolicy spec.failover.zones[0].from {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: Any, to: Any}, {from: [a], to: [b]}]}}
 GlobalTrafficPolicy spec.failover.zones[1].from[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: Any}, {from: [a], to: [b]}]}}
 GlobalTrafficPolicy spec.health.path {targetRefs: [{kind: Gateway, name: a}], health: {path: health}}
 GlobalTrafficPolicy spec.health.minHealthyPercent {targetRefs: [{kind: Gateway, name: a}], health: {minHealthyPercent: 0}}

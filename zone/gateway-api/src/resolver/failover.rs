@@ -148,6 +148,13 @@ impl GatewayResolver {
         let accepted = spec.zones.iter().filter(|entry| {
             conflict.is_none() && entry.to.as_ref().is_some_and(|to| to.contains(zone))
         });
+        let mut clients = ZoneList::NONE;
+        for entry in accepted {
+            match (&mut clients, &entry.from) {
+                (ZoneList::Named(all), ZoneList::Named(from)) => all.extend(others(from)),
+                _ => clients = ZoneList::Any,
+            }
+        }
         Some(ResolvedFailover {
             source: policy.source.resource.field("spec.failover"),
             port,
@@ -155,7 +162,7 @@ impl GatewayResolver {
                 ZoneList::Any => ZoneList::Any,
                 ZoneList::Named(zones) => ZoneList::Named(others(zones)),
             },
-            clients: accepted.flat_map(|entry| others(&entry.from)).collect(),
+            clients,
             conflict,
             mesh: gateway.gateway.spec.mesh.clone(),
         })

@@ -116,8 +116,7 @@ impl GatewayGroup {
         let gateway = self.api_gateway()?;
         let listeners = gateway.listeners.iter();
         let listeners = listeners.filter(|own| own.protocol != ListenerProtocol::Udp);
-        let failover = gateway.failover.iter();
-        let failover = failover.filter(|own| !own.clients.is_empty());
+        let failover = gateway.failover.iter().filter(|policy| policy.receives());
         let ports = listeners.map(|own| own.port);
         let ports = ports.chain(failover.map(|own| own.port));
         Some((&gateway.meta.key, ports.collect()))

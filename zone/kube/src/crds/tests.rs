@@ -132,7 +132,7 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
 fn edge_schemas_have_types_and_descriptions_and_prune_nothing() {
     fn check(path: &str, schema: &Value) {
         // A list or `Any`. The API server accepts a field without a type only if it is not pruned.
-        if path == "GlobalTrafficPolicy.failover.zones.to" {
+        if let Some("from" | "to") = path.strip_prefix("GlobalTrafficPolicy.failover.zones.") {
             assert_eq!(schema["x-kubernetes-preserve-unknown-fields"], true);
             return;
         }

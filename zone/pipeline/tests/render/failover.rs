@@ -1,6 +1,8 @@
 //! Checks which zones a Service fails over to, what the failover port offers, and what status and
 //! `explain` say. Also builds the documents of the test with real Envoys.
 
+mod hosts;
+
 use std::collections::BTreeSet;
 
 use serde_json::json;

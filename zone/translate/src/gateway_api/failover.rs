@@ -86,7 +86,7 @@ pub(super) fn port(input: ApiInput<'_>, report: &mut Diagnostics) -> Option<ir::
         report.note_in(kind, location, &*failover.source.field, reason);
         return None;
     }
-    (!failover.clients.is_empty()).then(|| ir::FailoverPort {
+    failover.receives().then(|| ir::FailoverPort {
         source: failover.source.clone(),
         name,
         port: failover.port,
@@ -110,9 +110,15 @@ pub(crate) fn add_clients(view: &GatewayGroupView, port: &ir::FailoverPort, secr
     }
 }
 
-fn identities(input: ApiInput<'_>, zones: &[String]) -> Vec<SanMatch> {
-    let identity = |zone: &String| zone_identity(&input.gateway.meta.name, zone);
-    zones.iter().map(identity).map(SanMatch::Exact).collect()
+fn identities(input: ApiInput<'_>, zones: &ZoneList) -> Vec<SanMatch> {
+    let identity = |zone: &str| zone_identity(&input.gateway.meta.name, zone);
+    match zones {
+        ZoneList::Any => vec![SanMatch::Prefix(identity(""))],
+        ZoneList::Named(names) => names
+            .iter()
+            .map(|zone| SanMatch::Exact(identity(zone)))
+            .collect(),
+    }
 }
 
 /// Lets the cluster of a Service port use the failover ports of other zones, after its own endpoints.
@@ -132,10 +138,7 @@ pub(super) fn add_zones(
         source: policy.source.clone(),
         own_mesh: gateway.mesh.clone(),
         peer_mesh: gateway.mesh.clone(),
-        peer_ids: match &zones.allowed {
-            ZoneList::Any => vec![SanMatch::Prefix(zone_identity(&gateway.meta.name, ""))],
-            ZoneList::Named(zones) => identities(input, zones),
-        },
+        peer_ids: identities(input, &zones.allowed),
         sni: server_name(input, used)?,
         limits: tls::limits(&input.policies.matched),
     }));
