@@ -44,13 +44,6 @@ D11:
   history:
     steps: [protect shop admin nobody, plan-and-apply]
 
-X25:
-  summary: No zone can fail over to a gateway of `torii run`.
-  symptoms:
-    - {checks: [never-served], when: [failing over], unless: [separate-parts]}
-  history:
-    steps: [enable failover, apply, check, scale-to-zero shop admin east]
-
 D7:
   summary: A backend that hangs or answers 503 never fails over.
   symptoms:

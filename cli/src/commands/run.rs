@@ -83,7 +83,8 @@ pub(crate) struct Run {
     #[arg(long, value_name = "IP", value_parser = parse_address)]
     address: Option<IpAddr>,
 
-    /// IP address that gateways listen on [default: all addresses]
+    /// IP address that gateways listen on and publish [default: they listen on all addresses, and publish
+    /// --address, or the address from which a joined host reaches its control plane]
     #[arg(long, value_name = "IP", value_parser = parse_address)]
     gateway_address: Option<IpAddr>,
 

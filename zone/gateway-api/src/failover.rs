@@ -4,6 +4,7 @@
 //! count.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use torii_ir::Source;
@@ -116,6 +117,8 @@ pub(crate) struct RemotePort {
     pub(crate) zone: Arc<str>,
     pub(crate) mesh: Arc<str>,
     pub(crate) addresses: Arc<[String]>,
+    /// The published addresses at which every host reaches itself. They are not in `addresses`.
+    pub(crate) unusable: Vec<String>,
     pub(crate) port: u32,
     pub(crate) services: BTreeMap<(NamespacedName, u32), OfferedService>,
 }
@@ -123,20 +126,30 @@ pub(crate) struct RemotePort {
 impl RemotePort {
     /// Another zone wrote `spec`, so whatever cannot be used is skipped.
     pub(crate) fn new(spec: FailoverPort, zone: &str, mesh: &str) -> Option<Self> {
-        let is_host = |host: &String| {
-            host.parse::<std::net::IpAddr>().is_ok() || hostname::normalize(host).is_some()
-        };
+        let is_host =
+            |host: &String| host.parse::<IpAddr>().is_ok() || hostname::normalize(host).is_some();
+        let hosts = spec.addresses.into_iter().filter(is_host);
+        let (unusable, addresses): (Vec<_>, Vec<_>) = hosts.partition(|host| is_localhost(host));
         let services = spec.services.into_iter();
         Some(Self {
             gateway: NamespacedName::parse(&spec.gateway).filter(|_| spec.port != 0)?,
             zone: zone.into(),
             mesh: mesh.into(),
-            addresses: spec.addresses.into_iter().filter(is_host).collect(),
+            addresses: addresses.into(),
+            unusable,
             port: spec.port.into(),
             services: services
                 .filter_map(|own| Some(((NamespacedName::parse(&own.name)?, own.port), own)))
                 .collect(),
         })
+    }
+}
+
+/// The rest of 127.0.0.0/8 does not count, because zones that share a host use it.
+fn is_localhost(host: &str) -> bool {
+    match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST || ip.is_unspecified(),
+        Err(_) => host.eq_ignore_ascii_case("localhost"),
     }
 }
 

@@ -56,9 +56,10 @@ impl GatewayProxy {
         }
     }
 
-    pub(super) fn dataplane(&self, address: IpAddr) -> Value {
+    pub(super) fn dataplane(&self, address: IpAddr, advertised: IpAddr) -> Value {
         let gateway = json!({"type": "BUILTIN", "tags": self.tags});
-        let networking = json!({"address": address, "gateway": gateway});
+        let networking =
+            json!({"address": address, "advertisedAddress": advertised, "gateway": gateway});
         json!({"type": "Dataplane", "mesh": self.mesh, "name": self.name, "networking": networking})
     }
 

@@ -1,7 +1,9 @@
 //! The command lines of a host's processes, and the clients of its control planes.
 
 use std::convert::Infallible;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{
+    IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _, UdpSocket,
+};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -124,8 +126,8 @@ impl Processes {
             .gateway_address
             .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), loopback);
         let dataplane = proxy.file("dataplane.json");
-        self.dir
-            .write(&dataplane, &proxy.dataplane(address).to_string())?;
+        let document = proxy.dataplane(address, self.advertised_address());
+        self.dir.write(&dataplane, &document.to_string())?;
         let flags = vec![
             format!("--cp-address={zone}"),
             format!("--extra-listen-address={listens}"),
@@ -138,6 +140,18 @@ impl Processes {
             self.path_flag("state-dir", &proxy.file("state")),
         ];
         Ok(self.server(&format!("the proxy {}", proxy.name), "dp", flags))
+    }
+
+    /// Returns the address at which clients and other zones reach the host's gateways.
+    fn advertised_address(&self) -> IpAddr {
+        let given = self.gateway_address.unwrap_or(self.address);
+        if self.gateway_address.is_some() || given != Ipv4Addr::LOCALHOST {
+            return given;
+        }
+        self.joined
+            .iter()
+            .find_map(|host| source_address(host))
+            .unwrap_or(given)
     }
 
     fn server(&self, name: &str, command: &str, flags: Vec<String>) -> Server {
@@ -241,6 +255,23 @@ impl Processes {
         }
         Ok(())
     }
+}
+
+/// Returns the address from which this host connects to the host of a URL. It sends no packet there.
+fn source_address(host: &str) -> Option<IpAddr> {
+    format!("{host}:1")
+        .to_socket_addrs()
+        .ok()?
+        .find_map(|peer| {
+            let any = if peer.is_ipv4() {
+                "0.0.0.0:0"
+            } else {
+                "[::]:0"
+            };
+            let socket = UdpSocket::bind(any).ok()?;
+            socket.connect(peer).ok()?;
+            Some(socket.local_addr().ok()?.ip())
+        })
 }
 
 pub(super) fn load_context(file: &Path) -> Result<Context, ContextError> {

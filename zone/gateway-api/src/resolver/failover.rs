@@ -208,6 +208,7 @@ impl GatewayResolver {
         if let Some(own) = own {
             let faults = [
                 port_in_use(own),
+                self.unusable_addresses(name, own),
                 self.unknown_zones(name, own),
                 self.unsupported_backends(name, own),
             ];
@@ -220,6 +221,24 @@ impl GatewayResolver {
                 .any(|own| own.reference.kind == "Gateway");
         let message = "spec.failover: applies only to a Gateway of the global control plane: write the Gateway and the policy there, with the class torii-global";
         Vec::from_iter(is_local.then(|| ApiFailure::new("NotGlobal", message)))
+    }
+
+    fn unusable_addresses(
+        &self,
+        name: &NamespacedName,
+        failover: &ResolvedFailover,
+    ) -> Option<ApiFailure> {
+        let mut found = Vec::new();
+        for port in self.objects.failover.ports_in(name, &failover.targets) {
+            if let Some(address) = port.unusable.first() {
+                found.push(format!("{address} in zone {}", port.zone));
+            }
+        }
+        let message = format!(
+            "spec.failover.zones: other hosts cannot reach the Gateway at {}: give `torii run` there another --address or --gateway-address, or set networking.advertisedAddress in the proxy's Dataplane",
+            found.join(", ")
+        );
+        (!found.is_empty()).then(|| ApiFailure::new("UnusableAddress", message))
     }
 
     fn unknown_zones(&self, name: &NamespacedName, own: &ResolvedFailover) -> Option<ApiFailure> {

@@ -30,3 +30,17 @@ impl Zone {
         ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked).unwrap()
     }
 }
+
+#[test]
+fn localhost_of_listed_zone_is_error_and_gets_no_requests() {
+    let mut zone = Zone::new();
+    for address in ["127.0.0.1", "::1", "0.0.0.0", "localhost"] {
+        zone.put(&offer("c", address, 15_443, &[("app", true)]));
+        assert_eq!(zone.priorities("app"), "local b=1");
+        let fault = zone.fault();
+        assert!(fault.starts_with("UnusableAddress"), "{fault}");
+        assert!(fault.contains(&format!("{address} in zone c")), "{fault}");
+    }
+    zone.put(&policy("Gateway", "edge", "zones: [{from: [a], to: [b]}]"));
+    assert_eq!(zone.fault(), "");
+}
