@@ -187,6 +187,7 @@ impl FailureCounts {
                 .any(|name| self.refusing.contains(&name_pattern(name)));
             let mut failed = BTreeMap::new();
             let previous = self.failed.remove(&cluster.name).unwrap_or_default();
+            let served = cluster.served_families();
             for host in &cluster.host_statuses {
                 let Some(address) = host.address.socket() else {
                     continue;
@@ -212,7 +213,11 @@ impl FailureCounts {
                 if count > 0 {
                     failed.insert(address, count);
                 }
-                if delta != ExtraEndpointStats::default() {
+                // An application need not listen in both IP families of its name.
+                let is_served =
+                    |is_ipv6| served.contains(&(host.hostname.as_str(), address.port(), is_ipv6));
+                let is_unused = !is_served(address.is_ipv6()) && is_served(!address.is_ipv6());
+                if !is_unused && delta != ExtraEndpointStats::default() {
                     let key = (cluster.name.clone(), address);
                     let stats = self.unreported.entry(key).or_default();
                     stats.connect_failures += delta.connect_failures;
@@ -265,6 +270,9 @@ struct ClusterStatus {
 #[derive(Debug, Deserialize)]
 struct HostStatus {
     address: HostAddress,
+    /// The name that Envoy has resolved to `address`, if any.
+    #[serde(default)]
+    hostname: String,
     #[serde(default)]
     stats: Vec<HostCounter>,
     #[serde(default)]
@@ -298,6 +306,23 @@ struct HostHealth {
     failed_outlier_check: bool,
     /// Set until the first health check completes.
     pending_active_hc: bool,
+}
+
+impl ClusterStatus {
+    /// Returns the hostname and port of each resolved endpoint that fails no health check, and whether
+    /// its address is IPv6.
+    fn served_families(&self) -> BTreeSet<(&str, u16, bool)> {
+        let mut served = BTreeSet::new();
+        for host in &self.host_statuses {
+            if let Some(address) = host.address.socket()
+                && !host.hostname.is_empty()
+                && !host.health_status.failed_active_health_check
+            {
+                served.insert((host.hostname.as_str(), address.port(), address.is_ipv6()));
+            }
+        }
+        served
+    }
 }
 
 impl HostStatus {

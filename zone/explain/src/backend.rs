@@ -67,7 +67,7 @@ pub(crate) fn traces(
                 .collect(),
             endpoints: addresses.len(),
             addresses,
-            zone: failover_zone(in_mesh, |_| false),
+            zone: failover_zone(cluster, in_mesh, |_| false),
             problem: no_endpoints.map(|reason| problem(BackendFailure::NoEndpoints(reason.reason))),
             ..trace
         }
@@ -77,10 +77,19 @@ pub(crate) fn traces(
 
 /// Returns [`BackendTrace::zone`]. `fails` returns whether the traffic to an endpoint is known to fail.
 pub(crate) fn failover_zone(
+    cluster: &ir::Cluster,
     endpoints: Option<&ir::Endpoints>,
     fails: impl Fn(&ir::Endpoint) -> bool,
 ) -> String {
-    let zone = endpoints.and_then(|endpoints| endpoints.failover_zone(fails));
+    let zone = match &cluster.upstream {
+        Upstream::External { endpoints, .. } => endpoints
+            .iter()
+            .filter(|external| !fails(&external.endpoint))
+            .min_by_key(|external| external.failover_order)
+            .filter(|external| external.endpoint.is_failover())
+            .and_then(|external| external.endpoint.zone()),
+        _ => endpoints.and_then(|endpoints| endpoints.failover_zone(fails)),
+    };
     zone.unwrap_or_default().to_owned()
 }
 

@@ -63,7 +63,7 @@ impl Observations<'_> {
                 trace.problem = reason.map(BackendProblem::new);
                 if let Some(failure) = self.endpoint_failure {
                     let fails = |own: &ir::Endpoint| failure(&cluster.service, own).is_some();
-                    trace.zone = backend::failover_zone(in_mesh, fails);
+                    trace.zone = backend::failover_zone(cluster, in_mesh, fails);
                 }
             }
         }

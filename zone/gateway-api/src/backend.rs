@@ -201,7 +201,7 @@ impl RouteBackends<'_, '_> {
             service: NamespacedName::new("", &name),
             port,
             usage,
-            scope: FailoverScope::Gateway,
+            scope: self.scope.clone(),
         });
         self.used.insert(target.clone());
         Ok(target)
@@ -366,9 +366,10 @@ pub(crate) fn resolve_service(
     if !table.gateways.contains_key(gateway) || obstacle(used, objects, policies).is_some() {
         return local;
     }
-    match objects.services.find(&used.service, false) {
-        Some(_) => table.complete(gateway, used, Some(local?)),
-        None => table.complete(gateway, used, None).or(local),
+    if used.is_host() || objects.services.find(&used.service, false).is_some() {
+        table.complete(gateway, used, Some(local?))
+    } else {
+        table.complete(gateway, used, None).or(local)
     }
 }
 

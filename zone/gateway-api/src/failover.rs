@@ -101,7 +101,8 @@ impl ResolvedGateway {
         let offered = offered.map(|(used, own)| OfferedService {
             name: used.service.to_string(),
             port: used.port,
-            ready: own.endpoints.iter().any(|own| !own.is_terminating),
+            // Only the proxies know whether a host works.
+            ready: used.is_host() || own.endpoints.iter().any(|own| !own.is_terminating),
             http2: own.is_http2,
         });
         let mut offered: Vec<_> = offered.collect();
@@ -139,7 +140,11 @@ impl RemotePort {
             unusable,
             port: spec.port.into(),
             services: services
-                .filter_map(|own| Some(((NamespacedName::parse(&own.name)?, own.port), own)))
+                .map(|offer| {
+                    let name = NamespacedName::parse(&offer.name)
+                        .unwrap_or_else(|| NamespacedName::new("", &offer.name));
+                    ((name, offer.port), offer)
+                })
                 .collect(),
         })
     }
@@ -243,7 +248,7 @@ pub(crate) fn obstacle(
         Some("is not used by a global route")
     } else if used.usage == BackendUse::Udp {
         Some("is used by a UDPRoute")
-    } else if used.is_host() || service.is_some_and(|own| own.spec.external_name.is_some()) {
+    } else if service.is_some_and(|own| own.spec.external_name.is_some()) {
         Some("is outside the zones")
     } else if policies.of_service(&used.service).next().is_some() {
         Some("has a BackendTLSPolicy")

@@ -119,6 +119,9 @@ pub enum Upstream {
         /// TLS to an `ExternalName` Service.
         #[serde(skip_serializing_if = "is_default")]
         service_tls: Option<Arc<ServiceTls>>,
+        /// As in [`Self::Service`].
+        #[serde(skip_serializing_if = "is_default")]
+        failover_tls: Option<Box<MeshTls>>,
     },
     /// Directly, at the endpoints of a Kubernetes Service, which are a separate node.
     Service {

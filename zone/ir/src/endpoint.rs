@@ -30,6 +30,11 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
+    /// The overprovisioning factor of a cluster with failover ports, in percent. With Envoy's 140, one
+    /// ejected endpoint of two would send 30% of the requests to another zone. With this value, a zone
+    /// keeps them all while one endpoint in a hundred works.
+    pub const FAILOVER_OVERPROVISIONING: u32 = 10_000;
+
     /// Returns the zone that gets the traffic of a Service because none of its local endpoints works.
     /// `fails` returns whether the traffic to an endpoint is known to fail.
     pub fn failover_zone(&self, fails: impl Fn(&Endpoint) -> bool) -> Option<&str> {

@@ -157,6 +157,9 @@ pub struct Probe {
     pub interval_jitter_percent: u32,
     /// Time between checks until the cluster has had traffic.
     pub no_traffic_interval: Option<Duration>,
+    /// Time between checks of an unhealthy endpoint. If set, traffic changes neither interval.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unhealthy_interval: Option<Duration>,
     /// File that receives health check events.
     pub event_log_path: Option<String>,
     /// Whether every failure is logged, not only the first.

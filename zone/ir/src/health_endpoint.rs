@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use torii_core::hostname::{covers, specificity};
 
-use crate::{Endpoint, Gateway, RouteId, Source, is_default};
+use crate::{Endpoint, Gateway, RouteId, Source, Upstream, is_default};
 
 /// Tells a global load balancer whether the zone can serve the hostnames of a virtual host. It is
 /// answered before any route, and without any policy.
@@ -193,9 +193,7 @@ impl HealthEndpoint {
             .filter(works)
             .filter_map(|(cluster, endpoint)| {
                 let zone = endpoint.zone().filter(|zone| *zone != &*gateway.zone)?;
-                let localities = gateway.endpoints.get(*cluster)?.localities.as_ref();
-                let priority = localities.and_then(|localities| localities.priorities.get(zone));
-                Some((priority, zone))
+                Some((priority(gateway, cluster, zone), zone))
             });
         let zone = remote.min().filter(|_| healthy == 0);
         Some((
@@ -214,4 +212,16 @@ impl Endpoint {
         let is_local = zone.is_empty() || self.zone().is_none_or(|own| own == zone);
         is_local && !self.tags.contains_key(Self::TERMINATING_TAG)
     }
+}
+
+/// Returns the priority of another zone in a cluster. Lower values are preferred.
+fn priority(gateway: &Gateway, cluster: &str, zone: &str) -> Option<u32> {
+    if let Upstream::External { endpoints, .. } = &gateway.clusters.get(cluster)?.upstream {
+        let found = endpoints
+            .iter()
+            .find(|external| external.endpoint.zone() == Some(zone))?;
+        return Some(found.failover_order);
+    }
+    let localities = gateway.endpoints.get(cluster)?.localities.as_ref()?;
+    localities.priorities.get(zone).copied()
 }

@@ -71,18 +71,23 @@ pub fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource
             ipv6,
             system_resolver,
             service_tls,
+            failover_tls,
         } => {
             let tls = service_tls
                 .as_ref()
                 .map(|tls| service::upstream(tls, system_ca));
             let (transport_socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
+            let (failover, mesh_secrets) =
+                failover_tls.as_deref().map(service::failover_match).unzip();
             let mut message = Cluster {
                 transport_socket,
+                transport_socket_matches: failover.into_iter().collect(),
                 ..message
             };
             set_discovery(&mut message, endpoints, *ipv6, *system_resolver);
             let body = encode_external(&message, &cluster.service, endpoints, system_ca);
-            XdsResource::from_body(name, body).with_secrets(secrets.unwrap_or_default())
+            XdsResource::from_body(name, body)
+                .with_secrets(secrets.into_iter().chain(mesh_secrets).flatten())
         }
     }
 }
@@ -138,9 +143,11 @@ fn set_discovery(
     }
     // With LOGICAL_DNS, a connection tries each address of the name, but a health check only the first.
     // STRICT_DNS also accepts IP addresses, so it covers a mix of hostnames and addresses.
-    let is_logical = endpoints.len() == 1 && cluster.health_checks.is_empty();
+    // It makes each address an endpoint, so only health checks can skip an IP family that is not served.
+    let is_checked = !cluster.health_checks.is_empty();
     let (discovery, family) = match (system_resolver, ipv6) {
-        (true, _) if is_logical => (DiscoveryType::LogicalDns, DnsLookupFamily::All),
+        (true, _) if is_checked => (DiscoveryType::StrictDns, DnsLookupFamily::All),
+        (true, _) if endpoints.len() == 1 => (DiscoveryType::LogicalDns, DnsLookupFamily::All),
         (_, true) => (DiscoveryType::StrictDns, DnsLookupFamily::Auto),
         (true, false) => (DiscoveryType::StrictDns, DnsLookupFamily::V4Preferred),
         (false, false) => (DiscoveryType::StrictDns, DnsLookupFamily::V4Only),
@@ -254,8 +261,9 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
     // cluster closes its connections.
     let may_cross_zones = match &cluster.upstream {
         Upstream::Mesh { tls, .. } => tls.is_some(),
-        Upstream::Service { failover_tls, .. } => failover_tls.is_some(),
-        Upstream::External { .. } => false,
+        Upstream::Service { failover_tls, .. } | Upstream::External { failover_tls, .. } => {
+            failover_tls.is_some()
+        }
     };
     let config = match cluster.protocol {
         Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),

@@ -128,7 +128,14 @@ pub(crate) fn encode_inline(name: &str, endpoints: &[ExternalEndpoint]) -> Vec<u
         };
         encode_locality(key, None, false, &addresses)
     });
-    encode_assignment(name, None, groups)
+    let fails_over = endpoints
+        .iter()
+        .any(|external| external.endpoint.is_failover());
+    let policy = fails_over.then(|| Policy {
+        overprovisioning_factor: wire::uint32(Endpoints::FAILOVER_OVERPROVISIONING),
+        ..Policy::default()
+    });
+    encode_assignment(name, policy, groups)
 }
 
 fn encode_assignment(

@@ -25,7 +25,7 @@ pub struct FailoverPort {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct OfferedService {
-    /// `NAMESPACE/NAME` of the Service.
+    /// `NAMESPACE/NAME` of the Service, or the name of a `Host`.
     pub name: String,
     /// The port that routes refer to.
     pub port: u32,

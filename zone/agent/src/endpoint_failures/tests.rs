@@ -153,3 +153,29 @@ fn ejected_endpoint_is_reported_while_envoy_refuses_requests() {
         assert_eq!(take_report(&mut counts).len(), reported);
     }
 }
+
+#[test]
+fn ip_family_of_name_is_not_reported_while_only_other_one_is_served() {
+    for (hostname, failing, expected) in [
+        ("db", [true, true, false], 0),
+        ("db", [false, false, true], 0),
+        ("db", [true, false, false], 1),
+        ("db", [true, true, true], 3),
+        ("", [true, true, false], 2),
+    ] {
+        let mut hosts = Vec::new();
+        for (address, fails) in ["10.0.0.1", "10.0.0.2", "fd00::1"].into_iter().zip(failing) {
+            hosts.push(serde_json::json!({
+                "address": { "socket_address": { "address": address, "port_value": 6379 } },
+                "hostname": hostname,
+                "health_status": { "failed_active_health_check": fails },
+            }));
+        }
+        let page =
+            serde_json::json!({ "cluster_statuses": [{ "name": DB, "host_statuses": hosts }] });
+        let page: ClustersPage = serde_json::from_value(page).unwrap();
+        let mut counts = FailureCounts::default();
+        counts.record_clusters(&page, &[DB.to_owned()].into());
+        assert_eq!(counts.unreported.len(), expected, "{hostname} {failing:?}");
+    }
+}

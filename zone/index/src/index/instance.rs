@@ -104,7 +104,10 @@ impl Index {
             service: Arc::from(service),
             resource: source.resource.key(),
             port,
-            endpoint_count: (resolved.endpoints.len() + remote.len()).max(1),
+            endpoint_count: (resolved.endpoints.len()
+                + usize::from(external.is_some())
+                + remote.len())
+            .max(1),
         })
     }
 

@@ -49,7 +49,14 @@ fn build_check(probe: &ir::Probe, protocol: Protocol) -> Check {
         initial_jitter: probe.initial_jitter.map(wire::duration),
         interval_jitter: probe.interval_jitter.map(wire::duration),
         interval_jitter_percent: probe.interval_jitter_percent,
-        no_traffic_interval: probe.no_traffic_interval.map(wire::duration),
+        unhealthy_interval: probe.unhealthy_interval.map(wire::duration),
+        no_traffic_interval: probe
+            .unhealthy_interval
+            .or(probe.no_traffic_interval)
+            .map(wire::duration),
+        no_traffic_healthy_interval: probe
+            .unhealthy_interval
+            .map(|_| wire::duration(probe.interval)),
         event_logger: event_log.map(event_log_sink).into_iter().collect(),
         always_log_health_check_failures: probe.always_log_failures,
         reuse_connection: probe.reuse_connection.map(|value| BoolValue { value }),

@@ -96,7 +96,12 @@ fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instanc
     // that was removed from DNS gets no more requests that could clear its failures.
     let matches = |address| find(address).as_ref() == Some(&instance);
     let any_address = SocketAddr::from(([0_u8; 4], key.address.port()));
-    let is_replaced = unhealthy.successor.is_some_and(matches) && matches(any_address);
+    let is_replaced = unhealthy.successor.is_some_and(|successor| {
+        // Nor does the address of `localhost` on which the application does not listen.
+        let is_other_loopback =
+            successor.ip().is_loopback() && successor.is_ipv6() != key.address.is_ipv6();
+        matches(successor) && (is_other_loopback || matches(any_address))
+    });
     (!is_replaced).then_some(instance)
 }
 

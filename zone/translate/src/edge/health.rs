@@ -187,6 +187,7 @@ fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
                 ipv6,
                 system_resolver: all_use_system_resolver,
                 service_tls: None,
+                failover_tls: None,
             };
             (upstream, None)
         }
@@ -230,6 +231,7 @@ pub(crate) fn connection_probe() -> ir::Probe {
         initial_jitter: None,
         interval_jitter: None,
         interval_jitter_percent: 10,
+        unhealthy_interval: None,
         no_traffic_interval: Some(PROBE_INTERVAL),
         event_log_path: None,
         always_log_failures: false,

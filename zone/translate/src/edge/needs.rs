@@ -159,6 +159,7 @@ fn token_endpoint(
             ipv6: view.upstreams.ipv6,
             system_resolver: false,
             service_tls: None,
+            failover_tls: None,
         },
     )
 }

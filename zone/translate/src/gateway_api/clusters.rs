@@ -247,8 +247,9 @@ fn translate_service(
         .is_some_and(|own| matches!(own.upstream, ir::Upstream::External { .. }));
     let mut endpoints =
         (!is_external).then(|| service::endpoints(input, spec.name, service, &mut report));
-    if let Some(own) = cluster.as_mut().zip(endpoints.as_mut()) {
-        failover::add_zones(input, (used, service), spec.name, own, &mut report);
+    if let Some(cluster) = &mut cluster {
+        let parts = (cluster, endpoints.as_mut());
+        failover::add_zones(input, (used, service), spec.name, parts, &mut report);
     }
     let no_endpoints = endpoints.as_ref().and_then(|own| own.no_endpoints);
     let failure = no_endpoints.map(|reason| {

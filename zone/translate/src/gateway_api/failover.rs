@@ -25,9 +25,10 @@ use crate::routing::ClusterParts;
 use crate::upstream::resolve::EndpointValidator;
 use crate::upstream::sni;
 
-/// In percent. With Envoy's 140, one ejected endpoint of two would send 30% of the requests to another
-/// zone. With this value, a zone keeps them all while one endpoint in a hundred works.
-const OVERPROVISIONING: u32 = 10_000;
+/// Time between the checks of a host that works.
+const HOST_CHECK_INTERVAL: ir::Duration = ir::Duration::from_millis(1_000);
+/// Time between the checks of a host that is down. The retries of a request outlast it.
+const HOST_RECOVERY_INTERVAL: ir::Duration = ir::Duration::from_millis(100);
 /// The largest priority that Envoy accepts.
 const MAX_PRIORITY: u32 = 128;
 /// Two attempts in this zone, and two in each of the next two.
@@ -55,7 +56,7 @@ pub(super) fn of_rule<'a>(
     sending(view).filter(|failover| {
         rule.backends.iter().any(|backend| {
             matches!(&backend.target, BackendTarget::Service(used)
-                if !used.is_host() && failover.targets_in(&used.scope).is_some())
+                if failover.targets_in(&used.scope).is_some())
         })
     })
 }
@@ -122,15 +123,18 @@ fn identities(input: ApiInput<'_>, zones: &ZoneList) -> Vec<SanMatch> {
 }
 
 /// Lets the cluster of a Service port use the failover ports of other zones, after its own endpoints.
+/// `endpoints` is `None` for a host, whose cluster has them.
 pub(super) fn add_zones(
     input: ApiInput<'_>,
     (used, service): (&ServicePortUse, &ResolvedService),
     name: &str,
-    (cluster, endpoints): (&mut ir::Cluster, &mut ir::Endpoints),
+    (cluster, endpoints): (&mut ir::Cluster, Option<&mut ir::Endpoints>),
     report: &mut Diagnostics,
 ) -> Option<()> {
     let (policy, zones) = (of(input.view)?, service.failover.as_deref()?);
-    let Upstream::Service { failover_tls, .. } = &mut cluster.upstream else {
+    let (Upstream::Service { failover_tls, .. } | Upstream::External { failover_tls, .. }) =
+        &mut cluster.upstream
+    else {
         return None;
     };
     let gateway = input.gateway;
@@ -146,6 +150,11 @@ pub(super) fn add_zones(
     if remote.is_empty() {
         return None;
     }
+    let Some(endpoints) = endpoints else {
+        add_to_host(cluster, remote, zones);
+        check_host(used, cluster);
+        return Some(());
+    };
     // A pod that is shutting down serves only while nothing else can.
     if is_terminating(service) {
         endpoints.endpoints.clear();
@@ -160,7 +169,7 @@ pub(super) fn add_zones(
         affinities: Vec::new(),
         priorities: BTreeMap::from_iter(priorities),
         weighs_zones: cluster.weighs_localities,
-        overprovisioning: OVERPROVISIONING,
+        overprovisioning: ir::Endpoints::FAILOVER_OVERPROVISIONING,
     });
     let zone = endpoints.failover_zone(|_| false)?;
     let location = DiagnosticLocation {
@@ -172,6 +181,47 @@ pub(super) fn add_zones(
     let kind = (Category::Endpoints, Severity::Warning);
     report.note_in(kind, location, &*service.source.field, reason);
     Some(())
+}
+
+fn add_to_host(cluster: &mut ir::Cluster, remote: Vec<ir::Endpoint>, zones: &ServiceZones) {
+    let Upstream::External { endpoints, .. } = &mut cluster.upstream else {
+        return;
+    };
+    for endpoint in remote {
+        let zone = zones
+            .ready
+            .iter()
+            .find(|ready| endpoint.zone() == Some(&*ready.zone));
+        endpoints.push(ir::ExternalEndpoint {
+            failover_order: zone.map_or(1, |zone| zone.priority.min(MAX_PRIORITY)),
+            endpoint,
+            tls: None,
+        });
+    }
+}
+
+/// Makes the proxy find out by itself whether an HTTP host works, because nothing reports its readiness.
+///
+/// The check replaces the default ejection. That outlasts a restart of the application, so requests
+/// would fail when the application of the next zone is restarted.
+fn check_host(used: &ServicePortUse, cluster: &mut ir::Cluster) {
+    if !used.is_host() || !matches!(used.usage, BackendUse::Http | BackendUse::Grpc) {
+        return;
+    }
+    let check = cluster.health_check.get_or_insert_default();
+    if check.probe.is_some() {
+        return;
+    }
+    check.probe = Some(ir::Probe {
+        interval: HOST_CHECK_INTERVAL,
+        unhealthy_interval: Some(HOST_RECOVERY_INTERVAL),
+        unhealthy_threshold: 1,
+        ..connection_probe()
+    });
+    let detection = &mut cluster.circuit_breaker.outlier_detection.detection;
+    if matches!(detection, ir::Detection::ConnectionFailures(_)) {
+        *detection = ir::Detection::Detectors(ir::Detectors::default());
+    }
 }
 
 /// Returns whether the only endpoints of a Service port are shutting down.
@@ -223,13 +273,15 @@ pub(super) fn offered_parts(
         endpoints.endpoints.clear();
     }
     cluster.circuit_breaker.panic_threshold = Some(0.0);
+    check_host(used, &mut cluster);
     if matches!(used.usage, BackendUse::Http | BackendUse::Grpc) {
         let check = cluster.health_check.get_or_insert_default();
         check.probe.get_or_insert_with(connection_probe);
     }
+    let is_external = matches!(cluster.upstream, Upstream::External { .. });
     ClusterParts {
         cluster: Some(cluster),
-        endpoints: Some(endpoints),
+        endpoints: (!is_external).then_some(endpoints),
         ..ClusterParts::default()
     }
 }

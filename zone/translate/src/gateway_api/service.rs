@@ -62,6 +62,7 @@ pub(super) fn cluster(
             // A tenant must not get the names that only the gateway's host knows, or a thread for each name.
             system_resolver: !input.gateway.allows_external_name,
             service_tls: tls,
+            failover_tls: None,
         },
         // A sidecar would pass plaintext to an application that expects TLS.
         None if tls.is_some() => Upstream::Service {

@@ -75,6 +75,7 @@ pub(super) fn upstream(
         ipv6: view.ipv6,
         system_resolver,
         service_tls: None,
+        failover_tls: None,
     })
 }
 

@@ -44,3 +44,61 @@ fn localhost_of_listed_zone_is_error_and_gets_no_requests() {
     zone.put(&policy("Gateway", "edge", "zones: [{from: [a], to: [b]}]"));
     assert_eq!(zone.fault(), "");
 }
+
+const HOST_ROUTE: &str = "parentRefs: [{name: edge}], rules: [{backendRefs: [{group: torii.io, kind: Host, name: app.internal, port: 80}]}]";
+const HOST_CLUSTER: &str = "app.internal_host_80";
+
+/// Returns a zone without routes, to which `b` and `c` offer the host.
+fn zone_with_offered_host() -> Zone {
+    let mut zone = Zone::new();
+    zone.change(false, &route("app", "app", ""));
+    for (name, address) in [("b", "10.2.0.1"), ("c", "10.3.0.1")] {
+        zone.put(&offer(name, address, 15_443, &[("app", true)]).replace("ns/app", "app.internal"));
+    }
+    zone
+}
+
+/// Returns the addresses of the first backend, in the order of preference.
+fn addresses(zone: &Zone) -> Vec<String> {
+    let gateway = zone.ir();
+    let backend = gateway.backends().next().unwrap();
+    let endpoints = gateway.endpoints_of(backend.target.cluster());
+    endpoints
+        .iter()
+        .map(|endpoint| endpoint.host.clone())
+        .collect()
+}
+
+#[test]
+fn host_fails_over_with_mtls_and_is_offered_without_other_zones() {
+    let mut zone = zone_with_offered_host();
+    zone.put(&global("HTTPRoute", "app", HOST_ROUTE));
+    assert_eq!(addresses(&zone), ["app.internal", "10.3.0.1", "10.2.0.1"]);
+    assert_eq!(zone.fault(), "");
+    let document = zone.document();
+    let cluster = &document.clusters[HOST_CLUSTER];
+    assert_eq!(cluster["transportSocketMatches"][0]["name"], "failover");
+    assert_eq!(cluster["healthChecks"][0]["unhealthyInterval"], "0.100s");
+    assert_eq!(cluster["dnsLookupFamily"], "ALL");
+    assert_eq!(cluster["loadAssignment"]["endpoints"][2]["priority"], 2);
+
+    let gateway = zone.ir();
+    let offered = &gateway.failover_port.as_ref().unwrap().clusters;
+    let local = offered.values().next().unwrap();
+    assert_eq!(gateway.endpoints_of(local).len(), 1);
+
+    zone.put(&offer("c", "10.3.0.1", 15_443, &[]));
+    assert_eq!(addresses(&zone), ["app.internal", "10.2.0.1"]);
+    zone.put(&policy("HTTPRoute", "app", "zones: []"));
+    assert_eq!(addresses(&zone), ["app.internal"]);
+}
+
+#[test]
+fn host_of_route_written_in_zone_neither_fails_over_nor_is_offered() {
+    let mut zone = zone_with_offered_host();
+    zone.put(&format!(
+        "type: HTTPRoute\nname: private.ns\nspec: {{{HOST_ROUTE}}}"
+    ));
+    assert_eq!(addresses(&zone), ["app.internal"]);
+    assert!(zone.offered().is_empty());
+}

@@ -43,6 +43,7 @@ fn probe(conf: &Conf, default_host: Option<&str>) -> Option<ir::Probe> {
         initial_jitter: positive_duration(conf.initial_jitter),
         interval_jitter: positive_duration(conf.interval_jitter),
         interval_jitter_percent: conf.interval_jitter_percent,
+        unhealthy_interval: None,
         no_traffic_interval: positive_duration(conf.no_traffic_interval),
         event_log_path: Some(conf.event_log_path.clone()).filter(|path| !path.is_empty()),
         always_log_failures: conf.always_log_health_check_failures.unwrap_or(false),

@@ -39,6 +39,7 @@ pub(super) fn translate(
             .unwrap_or(0)
             .max(0)
             .unsigned_abs(),
+        unhealthy_interval: None,
         no_traffic_interval: positive_duration(conf.no_traffic_interval),
         event_log_path: conf.event_log_path.clone().filter(|path| !path.is_empty()),
         always_log_failures: conf.always_log_health_check_failures,
