@@ -32,6 +32,7 @@ use crate::output::{Terminal, error, print};
 use files::Source;
 use gateways::Proxies;
 use host::{DataDir, Host, Role, TOKEN_FILE};
+use ports::Ports;
 use processes::{Processes, RESTART_DELAY, keep_running};
 use site::SiteArgs;
 
@@ -214,9 +215,10 @@ impl Run {
             Role::Joined(JoinRole::Node(_)) => PathBuf::new(),
             _ => torii_agent::find_envoy(self.envoy.as_deref())?,
         };
-        ports::check_control_planes(&host)?;
+        let ports = Ports::from_env()?;
+        ports.check(&host)?;
         if let Some(address) = self.gateway_address {
-            ports::check(address, 0, "a gateway", "--gateway-address")?;
+            ports::check(address, 0, "a gateway", "--gateway-address", "free a port")?;
         }
         // An existing installation keeps serving its stored resources, whatever is wrong with the files.
         if let Some(source) = source.filter(|source| is_new || matches!(source, Source::Site(..))) {
@@ -241,7 +243,7 @@ impl Run {
         let flags = ConnectionFlags::from_env();
         let context = own_context.filter(|_| flags.config_file.is_none());
         let context = context.unwrap_or_else(|| flags.path());
-        let processes = Processes::new(dir, context, envoy, self.gateway_address, &host)?;
+        let processes = Processes::new(dir, context, envoy, self.gateway_address, ports, &host)?;
         processes.update_contexts()?;
         Ok(Service {
             global: processes.global(&host),
@@ -365,6 +367,7 @@ impl Service {
     async fn print_console(&self, client: &RestClient) -> Result<(), Failure> {
         // The link logs an administrator in, so it must not reach a log.
         if std::io::stdout().is_terminal()
+            && self.processes.ports.has_http
             && let Ok(link) = console_link(client).await
         {
             print(link.trim_start())?;

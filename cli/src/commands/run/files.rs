@@ -68,7 +68,11 @@ impl Source {
         let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
         for wanted in documents.iter().filter_map(|(_, own)| WantedProxy::of(own)) {
             for port in wanted.ports {
-                ports::check(address, port, &wanted.gateway, "--gateway-address")?;
+                let fix = match self {
+                    Self::Site(site, _) => site.port_fix(port),
+                    Self::Files(_) => "change the port of its listener",
+                };
+                ports::check(address, port, &wanted.gateway, "--gateway-address", fix)?;
             }
         }
         Ok(())

@@ -1,47 +1,139 @@
-//! Checks that ports are free before a process is started on them.
+//! Finds the ports of a host's parts, and checks that they are free before a process is started.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 
-use torii_global::config as global;
-use torii_runtime::settings::loopback;
+use clap::{Args, Command};
+use torii_global::config::{self as global, GlobalFlags};
+use torii_runtime::settings::{self, SettingsError, loopback};
+use torii_zone::config::{DATAPLANE_PORT, ZoneFlags};
 
 use super::host::{Host, Role};
 use crate::error::Failure;
 
-/// REST port of the zone. The global control plane has the usual one, and may run on the same host.
-pub(super) const ZONE_API_PORT: u16 = 5692;
+/// Default REST port of the zone. The global control plane has the usual one, and may run on the same host.
+const ZONE_API_PORT: u16 = 5692;
 /// The same for `/ready` and `/metrics`.
-pub(super) const ZONE_DIAGNOSTICS_PORT: u16 = 5690;
+const ZONE_DIAGNOSTICS_PORT: u16 = 5690;
 
-/// Checks the ports of the host's global node and zone.
-pub(super) fn check_control_planes(host: &Host) -> Result<(), Failure> {
-    let (own, local) = (host.address, loopback(host.address));
-    let mut addresses = Vec::new();
-    if matches!(host.role, Role::First(_)) {
-        addresses.extend(
-            [global::API_PORT, global::KDS_PORT, global::PEER_PORT].map(|port| (own, port)),
-        );
-        addresses.extend([global::DIAGNOSTICS_PORT, global::HTTP_PORT].map(|port| (local, port)));
-    }
-    if host.role.zone().is_some() {
-        addresses
-            .extend([torii_zone::config::DATAPLANE_PORT, ZONE_API_PORT].map(|port| (own, port)));
-        addresses.push((local, ZONE_DIAGNOSTICS_PORT));
-    }
-    let mut addresses = addresses.into_iter();
-    addresses.try_for_each(|(address, port)| check(address, port, "the control plane", "--address"))
+/// The ports of the control planes, on this host or on the one that it has joined.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ports {
+    pub(super) global_api: u16,
+    pub(super) global_diagnostics: u16,
+    pub(super) kds: u16,
+    /// Whether the global node serves the console on loopback without TLS.
+    pub(super) has_http: bool,
+    pub(super) zone_api: u16,
+    pub(super) zone_diagnostics: u16,
+    pub(super) dataplane: u16,
 }
 
-/// Checks that `user` can listen on a TCP port. `flag` is the one that chooses the address.
-pub(super) fn check(address: IpAddr, port: u16, user: &str, flag: &str) -> Result<(), Failure> {
+impl Ports {
+    /// Reads the variables and the configuration files of the parts, as they do.
+    pub(super) fn from_env() -> Result<Self, Failure> {
+        Self::new(&flags_from_env("GLOBAL")?, &flags_from_env("ZONE")?)
+            .map_err(|error| Failure::Usage(error.to_string()))
+    }
+
+    fn new(node: &GlobalFlags, zone: &ZoneFlags) -> Result<Self, SettingsError> {
+        let node_file: GlobalFlags = settings::read(node.config.as_deref())?;
+        let zone_file: ZoneFlags = settings::read(zone.config.as_deref())?;
+        let port = |variable: Option<u16>, file, default| variable.or(file).unwrap_or(default);
+        Ok(Self {
+            global_api: port(node.api_port, node_file.api_port, global::API_PORT),
+            global_diagnostics: port(
+                node.diagnostics_port,
+                node_file.diagnostics_port,
+                global::DIAGNOSTICS_PORT,
+            ),
+            kds: port(node.kds_port, node_file.kds_port, global::KDS_PORT),
+            has_http: node.http.or(node_file.http).unwrap_or(true),
+            zone_api: port(zone.api_port, zone_file.api_port, ZONE_API_PORT),
+            zone_diagnostics: port(
+                zone.diagnostics_port,
+                zone_file.diagnostics_port,
+                ZONE_DIAGNOSTICS_PORT,
+            ),
+            dataplane: port(
+                zone.dataplane_port,
+                zone_file.dataplane_port,
+                DATAPLANE_PORT,
+            ),
+        })
+    }
+
+    /// Checks the ports of the host's global node and zone. A single node runs without its Raft port.
+    pub(super) fn check(self, host: &Host) -> Result<(), Failure> {
+        let local = loopback(host.address);
+        let mut needed = Vec::new();
+        if matches!(host.role, Role::First(_)) {
+            needed.extend([
+                (host.address, self.global_api, "set TORII_GLOBAL_API_PORT"),
+                (host.address, self.kds, "set TORII_GLOBAL_KDS_PORT"),
+                (
+                    local,
+                    self.global_diagnostics,
+                    "set TORII_GLOBAL_DIAGNOSTICS_PORT",
+                ),
+            ]);
+            if self.has_http {
+                needed.push((local, global::HTTP_PORT, "set TORII_GLOBAL_HTTP=false"));
+            }
+        }
+        if host.role.zone().is_some() {
+            needed.extend([
+                (
+                    host.address,
+                    self.dataplane,
+                    "set TORII_ZONE_DATAPLANE_PORT",
+                ),
+                (host.address, self.zone_api, "set TORII_ZONE_API_PORT"),
+                (
+                    local,
+                    self.zone_diagnostics,
+                    "set TORII_ZONE_DIAGNOSTICS_PORT",
+                ),
+            ]);
+        }
+        for (address, port, fix) in needed {
+            check(address, port, "the control plane", "--address", fix)?;
+        }
+        Ok(())
+    }
+}
+
+fn flags_from_env<T: Args>(part: &str) -> Result<T, Failure> {
+    T::augment_args(Command::new("run"))
+        .try_get_matches_from(["run"])
+        .and_then(|matches| T::from_arg_matches(&matches))
+        .map_err(|error| {
+            let text = error.to_string();
+            let cause = text
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_start_matches("error: ");
+            Failure::Usage(format!("{cause}; correct its variable TORII_{part}_*"))
+        })
+}
+
+/// Checks that `user` can listen on a TCP port. `flag` is the one that chooses the address, and `fix`
+/// says how to choose another port.
+pub(super) fn check(
+    address: IpAddr,
+    port: u16,
+    user: &str,
+    flag: &str,
+    fix: &str,
+) -> Result<(), Failure> {
     let address = SocketAddr::new(address, port);
     let Err(error) = TcpListener::bind(address) else {
         return Ok(());
     };
     let cause = match error.kind() {
         ErrorKind::AddrInUse => format!(
-            "the port is in use. Stop the program that `ss -ltnp sport = :{port}` shows, which may be another `torii run`, or choose another {flag}"
+            "the port is in use. Stop the program that `ss -ltnp sport = :{port}` shows, which may be another `torii run`, or {fix}"
         ),
         ErrorKind::PermissionDenied => "the port needs privileges. Use a port above 1023, run as root or as the package's torii.service, or allow it with `sudo sysctl net.ipv4.ip_unprivileged_port_start=80`".to_owned(),
         ErrorKind::AddrNotAvailable => format!("this host does not have that address. Correct {flag}"),
@@ -50,4 +142,34 @@ pub(super) fn check(address: IpAddr, port: u16, user: &str, flag: &str) -> Resul
     Err(Failure::Other(format!(
         "{user} cannot listen on {address}: {cause}"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::join_token::JoinRole;
+
+    #[test]
+    fn configured_port_is_checked_and_its_variable_is_named() {
+        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = taken.local_addr().unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "dataplane-port: 1\napi-port: 2").unwrap();
+        let zone = ZoneFlags {
+            config: Some(file.path().to_owned()),
+            dataplane_port: Some(address.port()),
+            ..ZoneFlags::default()
+        };
+        let ports = Ports::new(&GlobalFlags::default(), &zone).unwrap();
+        assert_eq!(ports.zone_api, 2);
+        let host = Host {
+            role: Role::Joined(JoinRole::Zone("west".to_owned())),
+            address: address.ip(),
+            joined: Vec::new(),
+            join_token_id: None,
+        };
+        let error = ports.check(&host).unwrap_err().to_string();
+        assert!(error.contains(&address.to_string()), "{error}");
+        assert!(error.ends_with("set TORII_ZONE_DATAPLANE_PORT"), "{error}");
+    }
 }

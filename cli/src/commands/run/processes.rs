@@ -8,17 +8,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use torii_client::context::{Context, ContextError, ContextFile};
-use torii_global::config::{API_PORT, DIAGNOSTICS_PORT, KDS_PORT};
 use torii_local::{HttpProbe, Server, wait_until};
 use torii_runtime::Backoff;
 use torii_runtime::process::Launcher;
 use torii_runtime::settings::loopback;
-use torii_zone::config::DATAPLANE_PORT;
 
 use super::admin::LocalAdmin;
 use super::gateways::GatewayProxy;
 use super::host::{CA_FILE, DataDir, Host, Role, TOKEN_FILE};
-use super::ports::{ZONE_API_PORT, ZONE_DIAGNOSTICS_PORT};
+use super::ports::Ports;
 use crate::commands::demo::current_binary;
 use crate::commands::join_token::JoinRole;
 use crate::error::Failure;
@@ -34,6 +32,7 @@ pub(super) struct Processes {
     pub(super) dir: DataDir,
     /// The context file of the user's commands.
     pub(super) context: PathBuf,
+    pub(super) ports: Ports,
     binary: PathBuf,
     envoy: PathBuf,
     address: IpAddr,
@@ -50,6 +49,7 @@ impl Processes {
         context: PathBuf,
         envoy: PathBuf,
         gateway_address: Option<IpAddr>,
+        ports: Ports,
         host: &Host,
     ) -> Result<Self, Failure> {
         let urls = host
@@ -59,6 +59,7 @@ impl Processes {
         Ok(Self {
             dir,
             context,
+            ports,
             binary: current_binary()?,
             envoy,
             address: host.address,
@@ -73,7 +74,10 @@ impl Processes {
     /// Returns the global node, if the host has one.
     pub(super) fn global(&self, host: &Host) -> Option<Server> {
         let own = match &host.role {
-            Role::First(_) => vec![format!("--address={}", self.address), "--http".to_owned()],
+            Role::First(_) => vec![
+                format!("--address={}", self.address),
+                format!("--http={}", self.ports.has_http),
+            ],
             Role::Joined(JoinRole::Node(_)) => {
                 let peer = host.joined.first()?.parse::<http::Uri>().ok()?;
                 let peer = format!("--join={}", peer.authority()?);
@@ -88,14 +92,14 @@ impl Processes {
     /// Returns the zone's control plane, if the host has one.
     pub(super) fn zone(&self, host: &Host) -> Option<Server> {
         let (globals, ca) = match host.role {
-            Role::First(_) => (self.own_url("grpcs", KDS_PORT), "global/node/ca.crt"),
-            Role::Joined(_) => (self.joined_urls("grpcs", KDS_PORT), CA_FILE),
+            Role::First(_) => (self.own_url("grpcs", self.ports.kds), "global/node/ca.crt"),
+            Role::Joined(_) => (self.joined_urls("grpcs", self.ports.kds), CA_FILE),
         };
         let flags = vec![
             format!("--name={}", host.role.zone()?),
             format!("--address={}", self.address),
-            format!("--api-port={ZONE_API_PORT}"),
-            format!("--diagnostics-port={ZONE_DIAGNOSTICS_PORT}"),
+            format!("--api-port={}", self.ports.zone_api),
+            format!("--diagnostics-port={}", self.ports.zone_diagnostics),
             format!("--global-address={globals}"),
             "--discover-global-nodes".to_owned(),
             // The first zone starts together with the global node, which then issues its token.
@@ -110,9 +114,9 @@ impl Processes {
     /// Returns the agent of a proxy, whose token must have been saved.
     pub(super) fn proxy(&self, proxy: &GatewayProxy) -> Result<Server, Failure> {
         let (zone, ca) = if self.has_remote_zone {
-            (self.joined_urls("https", DATAPLANE_PORT), CA_FILE)
+            (self.joined_urls("https", self.ports.dataplane), CA_FILE)
         } else {
-            (self.own_url("https", DATAPLANE_PORT), "zone/ca.crt")
+            (self.own_url("https", self.ports.dataplane), "zone/ca.crt")
         };
         let listens = match self.gateway_address {
             Some(address) => address.to_string(),
@@ -179,13 +183,17 @@ impl Processes {
 
     /// Waits until the global node is ready, and returns an administrator's access.
     pub(super) async fn global_admin(&self) -> Result<LocalAdmin, Failure> {
-        self.admin("global", "global/node/ca.crt", DIAGNOSTICS_PORT)
-            .await
+        self.admin(
+            "global",
+            "global/node/ca.crt",
+            self.ports.global_diagnostics,
+        )
+        .await
     }
 
     /// Like [`Self::global_admin`], for the zone.
     pub(super) async fn zone_admin(&self) -> Result<LocalAdmin, Failure> {
-        self.admin("zone", "zone/ca.crt", ZONE_DIAGNOSTICS_PORT)
+        self.admin("zone", "zone/ca.crt", self.ports.zone_diagnostics)
             .await
     }
 
@@ -233,7 +241,10 @@ impl Processes {
     /// Corrects the contexts that the control planes wrote at their first start, if the address has
     /// changed since.
     pub(super) fn update_contexts(&self) -> Result<(), ContextError> {
-        for (part, port) in [("global", API_PORT), ("zone", ZONE_API_PORT)] {
+        for (part, port) in [
+            ("global", self.ports.global_api),
+            ("zone", self.ports.zone_api),
+        ] {
             let own_file = self.dir.file(part).join("context.yaml");
             if !own_file.exists() {
                 continue;

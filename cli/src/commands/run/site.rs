@@ -193,6 +193,15 @@ impl SiteArgs {
 }
 
 impl Site {
+    /// Returns how to replace the port of one of the listeners.
+    pub(super) fn port_fix(&self, port: u16) -> &'static str {
+        if port == self.from.port {
+            "choose another port with --from HOST:PORT"
+        } else {
+            "choose another --http-port"
+        }
+    }
+
     /// Returns the files that the resources depend on.
     pub(super) fn files(&self) -> Vec<PathBuf> {
         let mut files = match &self.certificate {

@@ -138,7 +138,7 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
     let start = format!(
         "mkdir files; {site} --cert shop.crt --key shop.key --print > files/edge.yaml
         torii create secret tls edge-tls --cert shop.crt --key shop.key --dry-run -o yaml > files/tls.yaml
-        torii run -f files --address 10.0.0.11 > ../logs/run.log 2>&1 &"
+        TORII_ZONE_DATAPLANE_PORT=15678 TORII_ZONE_API_PORT=15692 torii run -f files --address 10.0.0.11 > ../logs/run.log 2>&1 &"
     );
     hosts.run("global-a", &start).await;
     wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
