@@ -15,6 +15,8 @@ use crate::log_throttle::LogThrottle;
 
 /// Environment variable with the log filter, such as `info,torii_store=debug`.
 pub const FILTER_ENV_VAR: &str = "TORII_LOG";
+/// Environment variable with the log format: `text` or `json`.
+pub const FORMAT_ENV_VAR: &str = "TORII_LOG_FORMAT";
 /// The default log filter.
 pub const DEFAULT_FILTER: &str = "warn,torii=info,openraft=error,rustls=error";
 
@@ -48,7 +50,7 @@ pub enum LogError {
 /// Initializes logging for the process.
 ///
 /// `filter` defaults to the value of [`FILTER_ENV_VAR`], then to [`DEFAULT_FILTER`]. `format`
-/// defaults to text on a terminal and JSON otherwise.
+/// defaults to the value of [`FORMAT_ENV_VAR`], then to text on a terminal and JSON otherwise.
 ///
 /// # Errors
 /// Fails if the filter is invalid or logging is already initialized.
@@ -62,10 +64,11 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
         reason: error.to_string(),
     })?;
     let terminal = stderr().is_terminal();
-    let format = format.unwrap_or(if terminal {
-        LogFormat::Text
-    } else {
-        LogFormat::Json
+    let format = format.unwrap_or_else(|| match std::env::var(FORMAT_ENV_VAR).as_deref() {
+        Ok("text") => LogFormat::Text,
+        Ok("json") => LogFormat::Json,
+        _ if terminal => LogFormat::Text,
+        _ => LogFormat::Json,
     });
     let builder = fmt().with_env_filter(filter).with_writer(stderr);
     match format {

@@ -280,7 +280,13 @@ impl<'a> Proxies<'a> {
         let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
         let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
         gateways.extend(zone.list(kinds[1], None).await?);
+        let previous = self.ports.clone();
         let (wanted, mut warnings) = choose(&gateways, &mut self.ports);
+        for (port, gateway) in &self.ports {
+            if previous.get(port) != Some(gateway) {
+                error::note(&format!("opening port {port} for {gateway}"), self.terminal);
+            }
+        }
         let dir = &self.processes.dir;
         for (proxy, running) in
             Vec::from_iter(self.running.extract_if(.., |own, _| !wanted.contains(own)))

@@ -12,6 +12,7 @@ use torii_local::{HttpProbe, Server, wait_until};
 use torii_runtime::Backoff;
 use torii_runtime::process::Launcher;
 use torii_runtime::settings::loopback;
+use torii_telemetry::log::{FILTER_ENV_VAR, FORMAT_ENV_VAR};
 
 use super::admin::LocalAdmin;
 use super::gateways::GatewayProxy;
@@ -162,8 +163,17 @@ impl Processes {
         let arguments = [vec![command.to_owned(), "run".to_owned()], flags].concat();
         let (launcher, context) = (Launcher::from_binary(&self.binary), self.context.clone());
         let server = Server::attached(name, launcher, &self.binary, arguments, context);
-        if std::env::var_os("TORII_LOG").is_none() {
-            server.set_variable("TORII_LOG", Some("warn"));
+        // A host's only process says itself when it is ready.
+        if !self.has_remote_zone && std::env::var_os(FILTER_ENV_VAR).is_none() {
+            // All parts have the same limit of open files, so one warning is enough.
+            let filter = match command {
+                "zone" => "warn",
+                _ => "warn,torii_runtime::fd_limit=off",
+            };
+            server.set_variable(FILTER_ENV_VAR, Some(filter));
+        }
+        if std::env::var_os(FORMAT_ENV_VAR).is_none() {
+            server.set_variable(FORMAT_ENV_VAR, Some("text"));
         }
         server
     }
