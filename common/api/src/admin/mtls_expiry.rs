@@ -18,7 +18,7 @@ pub fn by_zone(zones: &[ReportedZone]) -> impl Iterator<Item = NextExpiry> {
         let times = connected.map(|proxy| proxy.activity.certificate_expires_at_unix_ms);
         let earliest = times.filter(|time| *time > 0).min()?;
         Some(NextExpiry {
-            kind: "mTLS without the zone control plane".to_owned(),
+            kind: "proxy certificates, if the zone stops".to_owned(),
             owner: format!("Zone {}", zone.name),
             resource: Some(ResourceKey::of::<Zone>("", &zone.name)),
             expires_at: Timestamp::from_millisecond(earliest.try_into().ok()?).ok()?,

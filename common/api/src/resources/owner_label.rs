@@ -299,6 +299,11 @@ pub(crate) fn warning(
             Some(format!("moves from owner {old:?} to owner {new:?}"))
         }
         (Some(old), None) => Some(format!("no longer belongs to owner {old:?}")),
+        (None, Some(new))
+            if before.is_some_and(|stored| bulk_delete_exemption(&stored.key).is_some()) =>
+        {
+            Some(format!("had no owner and now belongs to {new:?}"))
+        }
         (None, Some(new)) if before.is_some() => Some(format!(
             "had no owner and now belongs to {new:?}, which prunes it once its file is removed"
         )),

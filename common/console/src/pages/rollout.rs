@@ -61,6 +61,9 @@ fn api_path(request: &PageRequest) -> String {
 }
 
 pub(super) async fn page(request: PageRequest) -> PageResult {
+    if request.parameter("name").is_empty() {
+        return list(request).await;
+    }
     let path = api_path(&request);
     let rollout: RolloutStatus = request
         .rest

@@ -207,7 +207,7 @@ impl DegradedService {
         } else if is_failover(resource) {
             "this is the failover port of another zone: check that firewalls and load balancers pass the port, and that the Service works there"
         } else if is_kubernetes_service(resource) {
-            "check that the pod listens on the targetPort, that no NetworkPolicy blocks the gateway, and that any BackendTLSPolicy matches its certificate, because a failed handshake also counts"
+            "check that the application listens on that address and port, that no firewall or network policy blocks the gateway, and that any BackendTLSPolicy matches its certificate, because a failed handshake also counts"
         } else if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
             "check that the application is running and listens on that address, set serviceAddress if it listens on another one, or delete its Dataplane if it was removed permanently"
         } else if resource.kind.as_str() == kinds::ExternalService::DESCRIPTOR.name {
