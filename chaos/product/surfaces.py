@@ -51,13 +51,17 @@ class Surfaces:
             readers["the condition Served"] = self.condition
         return {name: functools.partial(read, key) for name, read in readers.items()}
 
+    def errors(self):
+        return [problem for problem in self.deployment.rest("/torii/status").echo.get("problems", []) if problem["severity"] == "error"]
+
     def problems(self):
-        errors = [problem for problem in self.deployment.rest("/torii/status").echo.get("problems", []) if problem["severity"] == "error"]
+        # A refused file says nothing about whether the stored resources are served.
+        errors = [error for error in self.errors() if error["code"] != "FilesNotApplied"]
         return not errors, "; ".join(f"{error['code']}: {error['reason']}" for error in errors)
 
     def status_check(self):
         result = self.torii("status", "--check")
-        return result.returncode == 0, result.stderr
+        return result.returncode == 0 or {error["code"] for error in self.errors()} == {"FilesNotApplied"}, result.stderr
 
     def problems_metric(self):
         count = sum_of(self.deployment.metrics(), "torii_problems", "error")

@@ -22,6 +22,9 @@ use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
 use crate::backup::schedule::BackupSchedule;
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
+/// File in the data directory in which `torii run` says why its resources are not applied. Status has
+/// an error unless it is empty or missing.
+pub const APPLY_ERROR_FILE: &str = "apply-error";
 /// Default port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
 /// Port of the plaintext REST API, which is disabled by default.

@@ -1,6 +1,8 @@
 //! REST routes specific to the global control plane, and the reports behind its status.
 
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::http::StatusCode;
@@ -51,6 +53,8 @@ pub(crate) struct GlobalRouteState {
     pub(crate) shared: SharedStatus,
     pub(crate) gateway_api: SummedStatus,
     pub(crate) warnings: Vec<String>,
+    /// The path of [`crate::config::APPLY_ERROR_FILE`].
+    pub(crate) apply_error_file: PathBuf,
     pub(crate) audit_log: torii_audit::AuditLog,
     /// The CA certificate (PEM) that the node started with.
     pub(crate) initial_ca_pem: String,
@@ -165,6 +169,7 @@ async fn status(
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
     let mut status = state.status(evaluator).await?;
+    status.add_problems(state.apply_problem().await);
     expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
@@ -179,6 +184,23 @@ impl InsightSnapshot for GlobalRouteState {
 }
 
 impl GlobalRouteState {
+    /// Returns why `torii run` on this host has not applied its files. Status must also answer while the
+    /// disk hangs, which it reports.
+    async fn apply_problem(&self) -> Option<document::ReportedProblem> {
+        let read = tokio::fs::read_to_string(&self.apply_error_file);
+        let cause = tokio::time::timeout(Duration::from_secs(1), read)
+            .await
+            .ok()?
+            .ok()?;
+        let reason = format!(
+            "`torii run` has not applied its files: {}",
+            cause.replace('\n', "; ")
+        );
+        (!cause.is_empty()).then(|| {
+            document::ReportedProblem::error(document::ProblemCode::FilesNotApplied, reason)
+        })
+    }
+
     /// Collects the expiring credentials of the cluster, the zones and the meshes.
     fn expiring_credentials(&self, zones: &[document::ReportedZone]) -> Vec<ExpiringCredential> {
         let zone_tokens = zones.iter().filter_map(|zone| {

@@ -307,6 +307,7 @@ pub async fn run(
         store: store.clone(),
         shared: shared.clone(),
         warnings: log_allowlist_warnings(&config.unauthenticated_zones),
+        apply_error_file: config.data_dir.join(crate::config::APPLY_ERROR_FILE),
         audit_log: audit_log.clone(),
         initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,

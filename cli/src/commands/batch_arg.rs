@@ -12,7 +12,7 @@ use torii_resource::labels::OwnerName;
 use crate::error::Failure;
 use crate::output::{Terminal, error};
 
-use super::manifests::Manifests;
+use super::manifests::{Manifests, SkippedPath};
 
 /// The files of a batch and their owner.
 #[derive(Args, Debug, Default)]
@@ -61,8 +61,16 @@ impl BatchArgs {
     /// Fails if a file is invalid, the files do not fit in one request, or a file or directory to prune
     /// by is empty.
     pub(super) fn read(&self, terminal: Terminal) -> Result<Manifests, Failure> {
+        self.read_with(&mut |skipped| error::warn(&skipped.to_string(), terminal))
+    }
+
+    /// Like [`Self::read`], but passes what it skips to `on_skip`.
+    pub(super) fn read_with(
+        &self,
+        on_skip: &mut dyn FnMut(&SkippedPath),
+    ) -> Result<Manifests, Failure> {
         let paths = Vec::from_iter(self.files.iter().chain(&self.more).cloned());
-        let manifests = Manifests::read(&paths, ParseMode::Write, terminal)?;
+        let manifests = Manifests::read_with(&paths, ParseMode::Write, on_skip)?;
         // An empty directory is usually a failed checkout, and an empty file a failed generator.
         if self.prune
             && let Some(empty) = manifests.first_without_resources(&paths)

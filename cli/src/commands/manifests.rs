@@ -2,6 +2,7 @@
 //! joins them into one request body.
 
 mod files;
+mod parts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ use files::InputFile;
 pub(super) use files::{SkippedPath, read, read_files};
 
 /// The documents of all input files.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Manifests {
     /// Concatenated contents of the files, in order.
     pub(super) body: String,
@@ -41,9 +42,20 @@ impl Manifests {
         mode: ParseMode,
         terminal: Terminal,
     ) -> Result<Self, Failure> {
+        Self::read_with(paths, mode, &mut |skipped| {
+            error::warn(&skipped.to_string(), terminal)
+        })
+    }
+
+    /// Like [`Self::read`], but passes what it skips to `on_skip`.
+    pub(super) fn read_with(
+        paths: &[PathBuf],
+        mode: ParseMode,
+        on_skip: &mut dyn FnMut(&SkippedPath),
+    ) -> Result<Self, Failure> {
         let mut skipped_files = Vec::new();
         let warn = &mut |skipped: SkippedPath| {
-            error::warn(&skipped.to_string(), terminal);
+            on_skip(&skipped);
             skipped_files.push(skipped);
         };
         let manifests = Self::parse(&read_files(paths, warn)?, mode, warn)?;
@@ -68,14 +80,7 @@ impl Manifests {
         mode: ParseMode,
         warn: &mut dyn FnMut(SkippedPath),
     ) -> Result<Self, Failure> {
-        let mut manifests = Self {
-            body: String::new(),
-            documents: Vec::new(),
-            entries: Vec::new(),
-            skipped: Vec::new(),
-            skipped_files: Vec::new(),
-            used_arguments: BTreeSet::new(),
-        };
+        let mut manifests = Self::default();
         let options = ReadOptions {
             mode,
             lines: true,

@@ -3,12 +3,14 @@
 
 mod admin;
 mod backend;
+mod certificates;
 mod files;
 pub(super) mod gateways;
 mod host;
 mod ports;
 mod processes;
 mod site;
+mod writer;
 
 use std::convert::Infallible;
 use std::io::IsTerminal as _;
@@ -140,10 +142,10 @@ impl Run {
         let dir = DataDir::new(&dir.ok_or_else(no_home)?)?;
         let site = self.site.resolve()?;
         if let Some(site) = site.as_ref().filter(|_| self.site.print) {
-            print(&site.printed(&dir)?)?;
+            print(&site.printed()?)?;
             return Ok(Exit::Success);
         }
-        let source = site.map(|site| Source::Site(site, dir.clone()));
+        let source = site.map(|site| Source::Site(Box::new(site)));
         let source = source.or_else(|| self.file.clone().map(Source::Files));
         let mut signals = StopSignals::listen().map_err(|error| {
             Failure::Other(format!("failed to install signal handlers: {error}"))
@@ -222,7 +224,7 @@ impl Run {
         }
         // An existing installation keeps serving its stored resources, whatever is wrong with the files.
         if let Some(source) = source.filter(|source| is_new || matches!(source, Source::Site(..))) {
-            source.check(self.gateway_address, terminal)?;
+            source.check(self.gateway_address)?;
         }
         // A new token replaces a credential that has expired or was revoked.
         match token.filter(|token| token.id() != host.join_token_id) {
@@ -354,8 +356,11 @@ impl Service {
         self.print_console(&client).await?;
         let follow = async {
             match source {
-                Some(source) => source.follow(&admin, self.terminal).await,
-                None => std::future::pending().await,
+                Some(source) => source.follow(&admin, &self.processes, self.terminal).await,
+                None => {
+                    files::record_failure(&self.processes.dir, None, self.terminal);
+                    std::future::pending().await
+                }
             }
         };
         tokio::select! {

@@ -28,6 +28,13 @@ pub(in crate::commands) struct SkippedPath {
 }
 
 impl SkippedPath {
+    /// Returns whether its name starts with a dot, as that of an editor's swap file does.
+    pub(in crate::commands) fn is_hidden(&self) -> bool {
+        Path::new(&self.name)
+            .file_name()
+            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+    }
+
     pub(in crate::commands) fn empty(name: &str) -> Self {
         Self {
             name: name.to_owned(),

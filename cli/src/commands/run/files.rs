@@ -10,36 +10,49 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use inotify::{EventStream, Inotify, WatchMask};
-use torii_client::{BatchResponse, RestClient};
+use torii_api_types::status::ProblemCode;
+use torii_client::{BatchResponse, ClientError, RestClient};
+use torii_global::config::APPLY_ERROR_FILE;
 use torii_resource::duration::DurationArg;
 use torii_resource::format;
 
 use super::admin::LocalAdmin;
+use super::certificates::LocalCertificates;
 use super::gateways::WantedProxy;
 use super::host::DataDir;
 use super::ports;
+use super::processes::Processes;
 use super::site::Site;
-use crate::commands::apply;
+use super::writer::Writer;
 use crate::commands::batch_arg::BatchArgs;
 use crate::commands::manifests::{self, Manifests};
 use crate::commands::wait::Wait;
 use crate::error::Failure;
-use crate::output::{Terminal, error, print};
+use crate::output::{Terminal, error, issue, print};
 
 /// The value of `torii.io/owner` on the resources.
-const OWNER: &str = "torii-run";
+pub(super) const OWNER: &str = "torii-run";
 /// Time without an event after which the files are read. Saving a file takes several steps.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 /// Time after which a failed change is tried again. Its cause need not be in the files.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Time for a new proxy to start and for a certificate to be issued, after which problems are printed.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time after which the errors of a saved change are printed, although the wait goes on.
+const FEEDBACK_TIME: Duration = Duration::from_secs(1);
+
+/// What one attempt to apply the resources leaves for the next.
+struct ApplyState {
+    certificates: LocalCertificates,
+    /// The warnings about skipped files, which are printed only when they are new.
+    skipped: BTreeSet<String>,
+}
 
 /// Where the resources come from.
 #[derive(Debug)]
 pub(super) enum Source {
-    /// `--from` and `--to`, and the directory for the local CA.
-    Site(Site, DataDir),
+    /// `--from` and `--to`.
+    Site(Box<Site>),
     /// `-f`.
     Files(PathBuf),
 }
@@ -58,18 +71,18 @@ impl Source {
     }
 
     /// Checks the resources and their ports, and writes nothing.
-    pub(super) fn check(&self, address: Option<IpAddr>, terminal: Terminal) -> Result<(), Failure> {
+    pub(super) fn check(&self, address: Option<IpAddr>) -> Result<(), Failure> {
         let manifests = match self {
             _ if self.is_empty_directory() => return Ok(()),
-            Self::Site(site, _) => Manifests::from_text(site.checked()?)?,
-            Self::Files(_) => self.batch().read(terminal)?,
+            Self::Site(site) => Manifests::from_text(site.resources()?)?,
+            Self::Files(_) => self.batch().read_with(&mut |_| {})?,
         };
         let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
         for wanted in documents.iter().filter_map(|(_, own)| WantedProxy::of(own)) {
             for port in wanted.ports {
                 let fix = match self {
-                    Self::Site(site, _) => site.port_fix(port),
+                    Self::Site(site) => site.port_fix(port),
                     Self::Files(_) => "change the port of its listener",
                 };
                 ports::check(address, port, &wanted.gateway, "--gateway-address", fix)?;
@@ -81,7 +94,7 @@ impl Source {
     /// Returns the files' content, to tell whether an event has changed it, and their directories.
     fn snapshot(&self) -> (Vec<String>, BTreeSet<PathBuf>) {
         let paths = match self {
-            Self::Site(site, _) => site.files(),
+            Self::Site(site) => site.files(),
             Self::Files(path) => vec![path.clone()],
         };
         let mut dirs = BTreeSet::new();
@@ -107,18 +120,26 @@ impl Source {
     pub(super) async fn follow(
         &self,
         admin: &LocalAdmin,
+        processes: &Processes,
         terminal: Terminal,
     ) -> Result<Infallible, Failure> {
         let events = Inotify::init().and_then(|inotify| inotify.into_event_stream(vec![0; 4096]));
         let mut events = events.map_err(|error| watch_failure(&error))?;
         let mut reported = None;
+        let mut is_start = true;
+        let mut state = ApplyState {
+            certificates: LocalCertificates::new(&processes.dir),
+            skipped: BTreeSet::new(),
+        };
         loop {
             let content = self.watch(&events, terminal);
             let work = async {
                 loop {
-                    match self.apply(admin, terminal).await {
+                    let result = Box::pin(self.apply(admin, processes, &mut state, terminal)).await;
+                    record_failure(&processes.dir, result.as_ref().err(), terminal);
+                    match result {
                         Ok(Some((client, applied))) => {
-                            break self.report(&client, &applied, terminal).await;
+                            break self.report(&client, &applied, is_start, terminal).await;
                         }
                         Ok(None) => break,
                         Err(failure) if reported.as_ref() == Some(&failure.to_string()) => {}
@@ -151,6 +172,7 @@ impl Source {
                 changed = changed => changed?,
             }
             reported = None;
+            is_start = false;
         }
     }
 
@@ -170,11 +192,13 @@ impl Source {
     async fn apply(
         &self,
         admin: &LocalAdmin,
+        processes: &Processes,
+        state: &mut ApplyState,
         terminal: Terminal,
     ) -> Result<Option<(RestClient, BatchResponse)>, Failure> {
         let batch = self.batch();
-        let manifests = match self {
-            Self::Site(site, dir) => Manifests::from_text(site.resources(dir)?)?,
+        let mut manifests = match self {
+            Self::Site(site) => Manifests::from_text(site.resources()?)?,
             // As with `torii apply --prune`, this may be a failed checkout.
             Self::Files(path) if self.is_empty_directory() => {
                 let note = format!(
@@ -184,17 +208,60 @@ impl Source {
                 error::note(&note, terminal);
                 return Ok(None);
             }
-            Self::Files(_) => batch.read(terminal)?,
+            Self::Files(_) => {
+                let known = std::mem::take(&mut state.skipped);
+                batch.read_with(&mut |skipped| {
+                    let warning = skipped.to_string();
+                    if !skipped.is_hidden() && !known.contains(&warning) {
+                        error::warn(&warning, terminal);
+                    }
+                    state.skipped.insert(warning);
+                })?
+            }
         };
         let client = admin.client().await?;
-        let applied = batch.send(&client, &manifests, false, terminal).await?;
+        state
+            .certificates
+            .add_missing(&mut manifests, &client)
+            .await?;
+        let writer = Writer {
+            batch,
+            global: &client,
+            processes,
+            terminal,
+        };
+        let applied = Box::pin(writer.write(manifests)).await?;
         Ok(Some((client, applied)))
     }
 
-    /// Prints the changes, and then whether they are served.
-    async fn report(&self, client: &RestClient, applied: &BatchResponse, terminal: Terminal) {
-        // Serving goes on if nobody reads the output.
-        let _ = print(&apply::render(applied, false));
+    /// Prints whether the resources are served.
+    async fn report(
+        &self,
+        client: &RestClient,
+        applied: &BatchResponse,
+        is_start: bool,
+        terminal: Terminal,
+    ) {
+        if !is_start {
+            let wait = Wait::for_current_version(DurationArg(FEEDBACK_TIME));
+            for problem in wait
+                .for_batch(client, applied, terminal)
+                .await
+                .status
+                .problems
+            {
+                if problem.is_error()
+                    && matches!(
+                        problem.code,
+                        ProblemCode::InvalidConfiguration
+                            | ProblemCode::ConfigurationRejected
+                            | ProblemCode::NoEndpoints
+                    )
+                {
+                    error::print_stderr(&issue::line(&problem, terminal.color_stderr));
+                }
+            }
+        }
         let deadline = Instant::now() + SERVING_TIMEOUT;
         let waited = loop {
             let wait = Wait::for_current_version(DurationArg(SERVING_TIMEOUT));
@@ -207,10 +274,27 @@ impl Source {
             tokio::time::sleep(SETTLE_TIME).await;
         };
         if waited.finish(true).is_ok()
-            && let Self::Site(site, dir) = self
+            && let Self::Site(site) = self
         {
-            let _ = print(&site.summary(dir));
+            let _ = print(&site.summary());
         }
+    }
+}
+
+/// Tells the global node why the resources are not applied, or that they are, for its status.
+pub(super) fn record_failure(dir: &DataDir, failure: Option<&Failure>, terminal: Terminal) {
+    let mut text = failure.map(ToString::to_string).unwrap_or_default();
+    if let Some(Failure::Client(ClientError::Rejected(problem))) = failure {
+        for line in problem.lines() {
+            text.push('\n');
+            text.push_str(&line);
+        }
+    }
+    let file = format!("global/{APPLY_ERROR_FILE}");
+    if fs::read_to_string(dir.file(&file)).unwrap_or_default() != text
+        && let Err(cause) = dir.write(&file, &text)
+    {
+        error::warn(&cause.to_string(), terminal);
     }
 }
 

@@ -2,18 +2,15 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use http::Uri;
 use serde_json::{Value, json};
-use torii_auth::local_ca::{self, CA_CERTIFICATE};
 use torii_resource::gateway_api::GLOBAL_CLASS;
 use torii_resource::hostname;
-use torii_runtime::clock;
 
 use super::backend::{Backend, BackendArgs};
-use super::host::DataDir;
+use super::certificates::is_local_name;
 use crate::commands::create::tls_secret;
 use crate::error::Failure;
 use crate::output::to_yaml;
@@ -21,21 +18,6 @@ use crate::output::to_yaml;
 const API_VERSION: &str = "gateway.networking.k8s.io/v1";
 const NAMESPACE: &str = "default";
 const SECRET: &str = "edge-tls";
-const LOCAL_CA_DIR: &str = "local-ca";
-/// The certificate from the local CA, with its key.
-const LOCAL_CERTIFICATE: &str = "local-ca/site.pem";
-/// Validity of a certificate from the local CA, which is the most that Apple's systems accept. Each start
-/// issues a new one.
-const LOCAL_VALIDITY: Duration = Duration::from_secs(824 * 24 * 3600);
-/// Domains for which no public CA issues certificates (RFC 2606, RFC 6762, RFC 8375 and ICANN's `.internal`).
-const LOCAL_DOMAINS: [&str; 6] = [
-    "localhost",
-    "local",
-    "internal",
-    "test",
-    "example",
-    "home.arpa",
-];
 
 /// The flags that describe one site.
 #[derive(Args, Debug)]
@@ -149,10 +131,6 @@ impl SiteArgs {
             return Ok(None);
         };
         let to = self.backend.resolve()?;
-        let is_local = !from.host.contains('.')
-            || LOCAL_DOMAINS
-                .iter()
-                .any(|domain| from.host.ends_with(&format!(".{domain}")));
         let certificate = match (self.cert.clone().zip(self.key.clone()), self.acme.clone()) {
             (None, None) if !from.has_tls && self.http_port.is_none() => None,
             _ if !from.has_tls => {
@@ -162,7 +140,7 @@ impl SiteArgs {
                 ));
             }
             (Some((cert, key)), _) => Some(Certificate::Files { cert, key }),
-            (None, None) if is_local => Some(Certificate::LocalCa),
+            (None, None) if is_local_name(&from.host) => Some(Certificate::LocalCa),
             (None, acme) => Some(Certificate::Acme(
                 acme.unwrap_or_else(|| "letsencrypt".to_owned()),
             )),
@@ -213,14 +191,11 @@ impl Site {
     }
 
     /// Returns the resources without the private key, as YAML.
-    pub(super) fn printed(&self, dir: &DataDir) -> Result<String, Failure> {
-        let local = dir.file(LOCAL_CERTIFICATE);
-        let files = match &self.certificate {
-            None | Some(Certificate::Acme(_)) => return self.yaml(None),
-            Some(Certificate::Files { cert, key }) => [cert, key],
-            Some(Certificate::LocalCa) => [&local, &local],
+    pub(super) fn printed(&self) -> Result<String, Failure> {
+        let Some(Certificate::Files { cert, key }) = &self.certificate else {
+            return self.yaml(None);
         };
-        let [cert, key] = files.map(|file| file.display());
+        let [cert, key] = [cert, key].map(|file| file.display());
         let comment = format!(
             "# HTTPS also needs the output of this command, as another file in the same directory:\n\
              # torii create secret tls {SECRET} --cert {cert} --key {key} --dry-run -o yaml\n"
@@ -228,8 +203,8 @@ impl Site {
         Ok(comment + &self.yaml(None)?)
     }
 
-    /// Returns the resources that need no write to the data directory, after checking the certificate.
-    pub(super) fn checked(&self) -> Result<String, Failure> {
+    /// Returns the resources, after checking the certificate. The local CA adds its own later.
+    pub(super) fn resources(&self) -> Result<String, Failure> {
         self.yaml(match &self.certificate {
             Some(Certificate::Files { cert, key }) => {
                 Some(tls_secret(NAMESPACE, SECRET, cert, key)?)
@@ -238,36 +213,9 @@ impl Site {
         })
     }
 
-    /// Returns all resources, and creates the local CA if they need it.
-    pub(super) fn resources(&self, dir: &DataDir) -> Result<String, Failure> {
-        if self.certificate != Some(Certificate::LocalCa) {
-            return self.checked();
-        }
-        let failure = |error: &dyn std::fmt::Display| Failure::Other(format!("local CA: {error}"));
-        let ca = local_ca::load_or_create(&dir.file(LOCAL_CA_DIR), "Torii local CA", clock::now());
-        let host = self.from.host.as_str();
-        let issued = ca.map_err(|error| failure(&error))?;
-        let issued = issued.issue(host, [host], LOCAL_VALIDITY, clock::now());
-        let issued = issued.map_err(|error| failure(&error))?;
-        dir.write(
-            LOCAL_CERTIFICATE,
-            &(issued.certificate_pem + &issued.key_pem),
-        )?;
-        let file = dir.file(LOCAL_CERTIFICATE);
-        self.yaml(Some(tls_secret(NAMESPACE, SECRET, &file, &file)?))
-    }
-
     /// Returns what to tell the user once the site is served.
-    pub(super) fn summary(&self, dir: &DataDir) -> String {
-        let mut text = format!("Serving {} from {}", self.from.url(), self.to);
-        if self.certificate == Some(Certificate::LocalCa) {
-            let ca = dir.file(LOCAL_CA_DIR).join(CA_CERTIFICATE);
-            text.push_str(&format!(
-                "\nClients must trust the local CA in {}",
-                ca.display()
-            ));
-        }
-        text
+    pub(super) fn summary(&self) -> String {
+        format!("Serving {} from {}", self.from.url(), self.to)
     }
 
     fn yaml(&self, secret: Option<Value>) -> Result<String, Failure> {
@@ -377,11 +325,7 @@ mod tests {
                     (&certificate, redirect_port),
                     "{from}"
                 );
-                Manifests::from_text(
-                    site.printed(&DataDir::new("data".as_ref()).unwrap())
-                        .unwrap(),
-                )
-                .unwrap();
+                Manifests::from_text(site.printed().unwrap()).unwrap();
             }
         }
     }

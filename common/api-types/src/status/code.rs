@@ -56,6 +56,8 @@ problem_codes! {
         RequestsClosed,
         /// Envoy rejected configuration that a resource has or uses.
         ConfigurationRejected,
+        /// The files of `torii run` were refused, so an earlier version of them is served.
+        FilesNotApplied,
         /// A TCP listener has no route. This does not concern the routes of other listeners.
         ListenerWithoutRoutes,
         /// The mTLS settings of a Mesh cannot be applied.

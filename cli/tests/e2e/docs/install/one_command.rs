@@ -149,8 +149,16 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
         until [ $(grep -c 'bad.yaml, line 3' ../logs/run.log) -gt 1 ]; do sleep 0.1; done";
     hosts.run("global-a", edit).await;
     wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
+    let refused = "if torii status --check > status; then exit 1; fi; grep bad.yaml status";
+    hosts.run("global-a", refused).await;
     hosts.run("global-a", "rm -r files/new").await;
     wait_for_response(&hosts, "10.0.0.11", "/", " 503").await;
+    let zone_resource = "while torii status | grep bad.yaml; do sleep 0.1; done
+        echo '{type: BackendService, name: app.default, spec: {ports: [{port: 80}]}}' > files/app.yaml
+        until torii get backendservice app.default --context local; do sleep 0.1; done
+        rm files/app.yaml
+        while torii get backendservice app.default --context local; do sleep 0.1; done";
+    hosts.run("global-a", zone_resource).await;
 
     // A killed proxy comes back, and a MeshGateway gets one too.
     let mesh_gateway = "echo '{type: MeshGateway, mesh: default, name: old, selectors: [{match: {kuma.io/service: old}}],
