@@ -4,6 +4,7 @@
 mod admin;
 mod backend;
 mod certificates;
+mod failover;
 mod files;
 pub(super) mod gateways;
 mod host;
@@ -48,6 +49,8 @@ Examples:
   torii run --from shop.example.com --to localhost:3000 --cert shop.crt --key shop.key
   torii run --from localhost:8443 --to localhost:3000
                                           the same with a local CA, and without privileges
+  torii run --from shop.example.com --to localhost:3000 --address 10.0.0.1 --failover
+                                          let this host and those that join as zones cover for each other
   torii run -f gateways/                  apply the files in a directory, and again whenever one is saved
   torii run -f gateways/ --address 10.0.0.1
                                           let other hosts join; see `torii generate join-token`
@@ -213,6 +216,11 @@ impl Run {
             join_token_id: None,
         });
         host.address = self.address.unwrap_or(host.address);
+        if self.site.failover && host.address == Ipv4Addr::LOCALHOST {
+            return Err(Failure::Usage(
+                "--failover needs an address at which the other hosts reach this one: add --address".to_owned(),
+            ));
+        }
         let envoy = match host.role {
             Role::Joined(JoinRole::Node(_)) => PathBuf::new(),
             _ => torii_agent::find_envoy(self.envoy.as_deref())?,

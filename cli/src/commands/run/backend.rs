@@ -181,7 +181,7 @@ impl Backend {
 
     /// Returns `None` if a `Host` cannot describe the application. Several addresses need one cluster, so
     /// that a request can try another.
-    fn host_reference(&self) -> Option<Value> {
+    pub(super) fn host_reference(&self) -> Option<Value> {
         let prefix = match self.scheme {
             Scheme::Http => "",
             Scheme::H2c => "h2c://",

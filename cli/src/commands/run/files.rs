@@ -20,10 +20,10 @@ use super::admin::LocalAdmin;
 use super::certificates::LocalCertificates;
 use super::gateways::WantedProxy;
 use super::host::DataDir;
-use super::ports;
 use super::processes::Processes;
 use super::site::Site;
 use super::writer::Writer;
+use super::{failover, ports};
 use crate::commands::batch_arg::BatchArgs;
 use crate::commands::manifests::{self, Manifests};
 use crate::commands::wait::Wait;
@@ -78,6 +78,10 @@ impl Source {
             Self::Files(_) => self.batch().read_with(&mut |_| {})?,
         };
         let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        for port in failover::ports(&manifests) {
+            let fix = "set spec.failover.port of the GlobalTrafficPolicy in the files of -f";
+            ports::check(address, port, "failover", "--gateway-address", fix)?;
+        }
         let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
         for wanted in documents.iter().filter_map(|(_, own)| WantedProxy::of(own)) {
             for port in wanted.ports {
@@ -224,6 +228,7 @@ impl Source {
             .certificates
             .add_missing(&mut manifests, &client)
             .await?;
+        let needs_mtls = failover::needs_mtls(&manifests);
         let writer = Writer {
             batch,
             global: &client,
@@ -231,6 +236,9 @@ impl Source {
             terminal,
         };
         let applied = Box::pin(writer.write(manifests)).await?;
+        if needs_mtls {
+            failover::enable_mtls(&client, terminal).await?;
+        }
         Ok(Some((client, applied)))
     }
 

@@ -47,6 +47,10 @@ pub(super) struct SiteArgs {
     #[arg(long, value_name = "PORT", requires = "from")]
     http_port: Option<u16>,
 
+    /// While the application is down on one host, send its requests to the other zones
+    #[arg(long, requires = "from")]
+    pub(super) failover: bool,
+
     /// Print the resources for --from and --to as a start for -f, and exit
     #[arg(long, requires = "from")]
     pub(super) print: bool,
@@ -122,6 +126,7 @@ pub(super) struct Site {
     /// `None` for plain HTTP.
     certificate: Option<Certificate>,
     redirect_port: Option<u16>,
+    has_failover: bool,
 }
 
 impl SiteArgs {
@@ -131,6 +136,11 @@ impl SiteArgs {
             return Ok(None);
         };
         let to = self.backend.resolve()?;
+        if self.failover && to.host_reference().is_none() {
+            return Err(Failure::Usage(
+                "--failover needs one address without TLS: change --to".to_owned(),
+            ));
+        }
         let certificate = match (self.cert.clone().zip(self.key.clone()), self.acme.clone()) {
             (None, None) if !from.has_tls && self.http_port.is_none() => None,
             _ if !from.has_tls => {
@@ -166,6 +176,7 @@ impl SiteArgs {
             to,
             certificate,
             redirect_port,
+            has_failover: self.failover,
         }))
     }
 }
@@ -253,13 +264,18 @@ impl Site {
             listeners[0]["tls"] = tls;
         }
         listeners.extend(self.redirect_port.map(|port| listener("http", port)));
+        let mut rule = to.rule();
+        if self.has_failover {
+            // An application that stops also drops the requests that it has just received.
+            rule["retry"] = json!({"attempts": 5, "backoff": "50ms"});
+        }
         let mut documents = vec![
             object(
                 "Gateway",
                 "edge",
                 json!({"gatewayClassName": GLOBAL_CLASS, "listeners": listeners}),
             ),
-            route("app", main, to.rule()),
+            route("app", main, rule),
         ];
         if self.redirect_port.is_some() {
             let redirect = json!({"scheme": "https", "port": from.port, "statusCode": 308});
@@ -267,8 +283,20 @@ impl Site {
                 json!({"filters": [{"type": "RequestRedirect", "requestRedirect": redirect}]});
             documents.push(route("https-redirect", "http", rule));
         }
+        if self.has_failover {
+            let spec = json!({
+                "targetRefs": [{"kind": "Gateway", "name": "edge"}],
+                "failover": {"zones": [{"from": "Any", "to": "Any"}]},
+            });
+            documents.push(policy("torii.io", "GlobalTrafficPolicy", &spec));
+        }
         documents
     }
+}
+
+fn policy(group: &str, kind: &str, spec: &Value) -> Value {
+    let metadata = json!({"name": "edge", "namespace": NAMESPACE});
+    json!({"apiVersion": format!("{group}/v1alpha1"), "kind": kind, "metadata": metadata, "spec": spec})
 }
 
 #[cfg(test)]
@@ -277,6 +305,7 @@ mod tests {
 
     use super::*;
     use crate::commands::manifests::Manifests;
+    use crate::commands::run::failover::needs_mtls;
 
     fn site(line: &str) -> Result<Site, String> {
         let command = SiteArgs::augment_args(Command::new("run").no_binary_name(true));
@@ -331,9 +360,23 @@ mod tests {
     }
 
     #[test]
+    fn only_failover_turns_on_mtls_and_not_beside_a_mesh() {
+        for (flag, more, expected) in [
+            ("", "", false),
+            (" --failover", "", true),
+            (" --failover", "---\n{type: Mesh, name: default}", false),
+        ] {
+            let site = site(&format!("--from=a.test --to=a:1{flag}")).unwrap();
+            let manifests = Manifests::from_text(site.printed().unwrap() + more).unwrap();
+            assert_eq!(needs_mtls(&manifests), expected, "{flag} {more}");
+        }
+    }
+
+    #[test]
     fn invalid_flags_name_their_fix() {
         for (line, expected) in [
             ("--from=10.0.0.1 --to=a:1", "expected a DNS name"),
+            ("--from=a.test --to=https://a --failover", "without TLS"),
             ("--from=a.test/shop --to=a:1", "without a path"),
             ("--from=a.test --to=:3000", "localhost:3000"),
             ("--from=a.test --to=a:65536", "host and port"),
