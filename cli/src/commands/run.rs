@@ -134,7 +134,10 @@ struct Service {
 }
 
 impl Run {
-    pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+    pub(crate) async fn run(mut self, terminal: Terminal) -> Result<Exit, Failure> {
+        self.gateway_address = self
+            .gateway_address
+            .or_else(|| self.site.loopback_address());
         // The child processes write to the same terminal.
         let terminal = Terminal {
             progress: false,

@@ -22,7 +22,8 @@ const SECRET: &str = "edge-tls";
 /// The flags that describe one site.
 #[derive(Args, Debug)]
 pub(super) struct SiteArgs {
-    /// Hostname to serve over HTTPS, with a port if it is not 443. With http://, there is no TLS
+    /// Hostname to serve over HTTPS, with a port if it is not 443. With http://, there is no TLS. With
+    /// :PORT or an IP address, it serves HTTP for any hostname
     #[arg(long, value_name = "HOST[:PORT]", requires = "to", value_parser = parse_from)]
     from: Option<Endpoint>,
 
@@ -50,6 +51,10 @@ pub(super) struct SiteArgs {
     /// While the application is down on one host, send its requests to the other zones
     #[arg(long, requires = "from")]
     pub(super) failover: bool,
+
+    /// File that gets a line for each request, on each host. In a terminal, it can be /dev/stdout
+    #[arg(long, value_name = "FILE", requires = "from", value_parser = parse_log_path)]
+    access_log: Option<String>,
 
     /// Print the resources for --from and --to as a start for -f, and exit
     #[arg(long, requires = "from")]
@@ -92,6 +97,10 @@ impl Endpoint {
         })
     }
 
+    fn ip(&self) -> Option<IpAddr> {
+        self.host.parse().ok()
+    }
+
     fn url(&self) -> String {
         let (scheme, default) = if self.has_tls {
             ("https", 443)
@@ -99,15 +108,32 @@ impl Endpoint {
             ("http", 80)
         };
         let port = (self.port != default).then(|| format!(":{}", self.port));
-        format!("{scheme}://{}{}", self.host, port.unwrap_or_default())
+        let host = match self.ip() {
+            Some(IpAddr::V6(ip)) => format!("[{ip}]"),
+            _ => self.host.clone(),
+        };
+        format!("{scheme}://{host}{}", port.unwrap_or_default())
     }
 }
 
 fn parse_from(text: &str) -> Result<Endpoint, &'static str> {
-    let is_name =
-        |host: &str| hostname::normalize(host).is_some() && host.parse::<IpAddr>().is_err();
-    let from = Endpoint::parse(text, "https").filter(|from| is_name(&from.host));
-    from.ok_or("expected a DNS name without a path, such as shop.example.com or localhost:8443")
+    let plain = match text.strip_prefix(':') {
+        Some(port) => Endpoint::parse(&format!("0.0.0.0:{port}"), "http"),
+        None => Endpoint::parse(text, "http"),
+    };
+    if let Some(from) = plain
+        && from.ip().is_some()
+        && !from.has_tls
+    {
+        return Ok(from);
+    }
+    Endpoint::parse(text, "https")
+        .filter(|from| from.ip().is_none() && hostname::normalize(&from.host).is_some())
+        .ok_or("expected a DNS name without a path, such as shop.example.com or localhost:8443, or :8080 for HTTP")
+}
+
+fn parse_log_path(text: &str) -> std::io::Result<String> {
+    Ok(std::path::absolute(text)?.display().to_string())
 }
 
 /// Where the certificate comes from.
@@ -127,9 +153,15 @@ pub(super) struct Site {
     certificate: Option<Certificate>,
     redirect_port: Option<u16>,
     has_failover: bool,
+    access_log: Option<String>,
 }
 
 impl SiteArgs {
+    /// Returns the address of `--from` if it is one that other hosts must not reach.
+    pub(super) fn loopback_address(&self) -> Option<IpAddr> {
+        self.from.as_ref()?.ip().filter(IpAddr::is_loopback)
+    }
+
     /// Returns the site, or `None` without `--from`.
     pub(super) fn resolve(&self) -> Result<Option<Site>, Failure> {
         let Some(from) = self.from.clone() else {
@@ -145,7 +177,7 @@ impl SiteArgs {
             (None, None) if !from.has_tls && self.http_port.is_none() => None,
             _ if !from.has_tls => {
                 return Err(Failure::Usage(
-                    "--cert, --acme and --http-port need HTTPS: remove http:// from --from"
+                    "--cert, --acme and --http-port need HTTPS: remove http:// from --from, and use a DNS name"
                         .to_owned(),
                 ));
             }
@@ -177,6 +209,7 @@ impl SiteArgs {
             certificate,
             redirect_port,
             has_failover: self.failover,
+            access_log: self.access_log.clone(),
         }))
     }
 }
@@ -253,7 +286,13 @@ impl Site {
                 json!({"parentRefs": [parent], "rules": [rule]}),
             )
         };
-        let listener = |name: &str, port| json!({"name": name, "protocol": name.to_uppercase(), "port": port, "hostname": from.host});
+        let listener = |name: &str, port: u16| {
+            let mut listener = json!({"name": name, "protocol": name.to_uppercase(), "port": port});
+            if from.ip().is_none() {
+                listener["hostname"] = json!(from.host);
+            }
+            listener
+        };
         let main = if from.has_tls { "https" } else { "http" };
         let mut listeners = vec![listener(main, from.port)];
         if let Some(certificate) = &self.certificate {
@@ -289,6 +328,14 @@ impl Site {
                 "failover": {"zones": [{"from": "Any", "to": "Any"}]},
             });
             documents.push(policy("torii.io", "GlobalTrafficPolicy", &spec));
+        }
+        if let Some(path) = &self.access_log {
+            let file = json!({"type": "File", "file": {"path": path}});
+            let spec = json!({
+                "targetRef": {"kind": "Gateway", "name": "edge"},
+                "to": [{"targetRef": {"kind": "Mesh"}, "default": {"backends": [file]}}],
+            });
+            documents.push(policy("kuma.io", "MeshAccessLog", &spec));
         }
         documents
     }
@@ -338,6 +385,8 @@ mod tests {
                 Some(8080),
             ),
             ("http://shop.example.com", None, None),
+            (":8080 --access-log=requests.log", None, None),
+            ("[::1]:8080", None, None),
         ] {
             for to in [
                 "localhost:3000",
@@ -375,7 +424,7 @@ mod tests {
     #[test]
     fn invalid_flags_name_their_fix() {
         for (line, expected) in [
-            ("--from=10.0.0.1 --to=a:1", "expected a DNS name"),
+            ("--from=https://10.0.0.1 --to=a:1", "expected a DNS name"),
             ("--from=a.test --to=https://a --failover", "without TLS"),
             ("--from=a.test/shop --to=a:1", "without a path"),
             ("--from=a.test --to=:3000", "localhost:3000"),
