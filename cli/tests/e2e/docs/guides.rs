@@ -1,6 +1,6 @@
 //! Runs each how-to guide against a new deployment.
 //!
-//! The guides are written for `make demo GUIDES=1`. To save time, a test starts only the nodes and
+//! Most guides are written for `make demo GUIDES=1`. To save time, a test starts only the nodes and
 //! zones that its guide uses.
 
 use torii_local::{LocalDeployment, LocalOptions};
@@ -13,6 +13,9 @@ use crate::with_mesh_gateway;
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
 const GLOBAL_TRAFFIC_PAGE: &str = "docs/guides/traffic/global-traffic.md";
 const ROUTE_TESTS_PAGE: &str = "docs/guides/operations/route-tests.md";
+const ONE_HOST_PAGE: &str = "docs/guides/one-host.md";
+const LIMITS_PAGE: &str = "docs/guides/traffic/rate-limiting.md";
+const TELEMETRY_PAGE: &str = "docs/guides/observability/proxy-telemetry.md";
 const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
 const ROLLOUT_TUTORIAL: &str = "docs/tutorials/rollouts.md";
 
@@ -35,7 +38,7 @@ macro_rules! guides {
     ($($name:ident: $page:literal, $deployment:ident;)*) => {
         /// The guides that have a test.
         pub(super) const PAGES: &[&str] =
-            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROLLOUT_TUTORIAL, ROUTE_TESTS_PAGE, $(concat!("docs/guides/", $page)),*];
+            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROLLOUT_TUTORIAL, ROUTE_TESTS_PAGE, ONE_HOST_PAGE, LIMITS_PAGE, TELEMETRY_PAGE, $(concat!("docs/guides/", $page)),*];
 
         $(
             #[tokio::test(flavor = "multi_thread")]
@@ -52,7 +55,6 @@ guides! {
     audit_log: "observability/audit-log.md", one_zone;
     check_a_route: "observability/check-a-route.md", two_zones;
     metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
-    proxy_telemetry: "observability/proxy-telemetry.md", one_zone;
     traffic: "observability/traffic.md", one_zone;
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
@@ -83,7 +85,6 @@ guides! {
     load_balancer: "traffic/load-balancer.md", one_zone;
     protocols: "traffic/protocols.md", one_zone;
     proxy_patch: "traffic/proxy-patch.md", one_zone;
-    rate_limiting: "traffic/rate-limiting.md", one_zone;
     responses: "traffic/responses.md", one_zone;
     reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
     timeouts_and_retries: "traffic/timeouts-and-retries.md", one_zone;
@@ -110,6 +111,21 @@ async fn rollout_tutorial() {
 #[ignore = "needs Envoy, curl, PowerDNS"]
 async fn global_traffic() {
     run_guide(GLOBAL_TRAFFIC_PAGE, two_zones(with_mesh_gateway())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
+async fn telemetry_and_limits_on_one_host() {
+    let _lock = super::lock_default_addresses().await;
+    let mut runner = ExampleRunner::without_deployment(&torii_testing::envoy());
+    let log = runner.file("access.log").display().to_string();
+    for page in [ONE_HOST_PAGE, TELEMETRY_PAGE, LIMITS_PAGE] {
+        let text = std::fs::read_to_string(repository_root().join(page)).unwrap();
+        runner
+            .run_markdown(page, &text.replace("/tmp/torii-access.log", &log))
+            .await;
+    }
+    runner.stop().await;
 }
 
 /// This guide needs no deployment. It uses deploy/examples/route-tests.
