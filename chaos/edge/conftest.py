@@ -72,5 +72,5 @@ def page(site):
         # Otherwise Chromium uses HTTP/3 only with a public CA.
         *("--enable-quic", "--origin-to-force-quic-on=shop.example.com:1"),
     ]
-    with open_page(site.deployment.wildcard, *arguments) as page:
+    with open_page(site.deployment.wildcard.parsed, *arguments) as page:
         yield page

@@ -72,7 +72,7 @@ def drain_under_clients(shop):
     """
     wait_until(lambda: balancer.resolve() == set(GATEWAYS.values()))
     shop.wait_for_table("healthy", "healthy", "healthy")
-    with open_page(shop.certificate) as page:
+    with open_page(shop.certificate.parsed) as page:
         zone = zone_of_port(page.goto(f"https://{HOST}/").json()["port"])
         others = set(ZONES) - {zone}
         assert page.evaluate("performance.getEntriesByType('navigation')[0].nextHopProtocol") == "h2"

@@ -13,8 +13,8 @@ from chaos.local.deployment import DIR
 
 @contextlib.contextmanager
 def open_page(certificate, *arguments):
-    """Yields a page of a new browser that trusts `certificate`."""
-    key = certificate.key.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
+    """Yields a page of a new browser that trusts `certificate`, an `x509.Certificate`."""
+    key = certificate.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
     arguments = [f"--ignore-certificate-errors-spki-list={base64.b64encode(hashlib.sha256(key).digest()).decode()}", *arguments]
     profile = DIR / "chromium"
     shutil.rmtree(profile, ignore_errors=True)
