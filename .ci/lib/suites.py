@@ -363,6 +363,16 @@ SUITES = [
         short="MINUTES=0",
         lane=PROCESS_LANE,
     ),
+    # It is exclusive because it starts many servers at once.
+    Suite(
+        "applications",
+        "real applications behind `torii run` and behind Caddy, and failover between two hosts (CASE=expression; BIN_DIR=directory)",
+        f'{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/applications -k "$CASE"',
+        inputs=f"cli/src/commands/run* zone/gateway-api/src zone/translate zone/render {FAILOVER} chaos/applications {LOCAL_HARNESS} {ENVOY} "
+        "README.md docs/guides/traffic/failover.md",
+        seconds=240,
+        needs=("root", "IPv6", "chromium", "dpkg", "micromamba", "npm"),
+    ),
     rollouts("gate", "test_gate", "bad changes"),
     rollouts("changes", "test_changes", "good changes"),
     rollouts("faults", "not (test_gate or test_changes)", "faults and commands"),

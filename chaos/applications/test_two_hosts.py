@@ -15,12 +15,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaos.applications.host import HOSTS, TIMEOUT_SECONDS
 from chaos.harness.clients import request
 from chaos.harness.files import code_blocks
 from chaos.harness.wait import wait_until
 
 ADDRESSES = ("10.0.0.1", "10.0.0.2")
+# Where the application of each host listens.
+LOOPBACKS = dict(zip(ADDRESSES, ("127.0.0.1", "[::1]")))
 BRIDGE = "two-hosts"
+MAX_COMMANDS = 4
 ROUNDS = 3
 # The requests that each host gets while an application is down.
 REQUESTS_PER_OUTAGE = 100
@@ -73,7 +77,7 @@ class Host:
 
     def start_application(self):
         # Only this host can reach it, so the other must go through the gateway.
-        self.application = self.start(f"torii demo-app --address 127.0.0.1:3000 --message {self.address}")
+        self.application = self.start(f"torii demo-app --address {LOOPBACKS[self.address]}:3000 --message {self.address}")
         wait_until(lambda: subprocess.check_output([*self.enter, "ss", "-Hltn", "sport = :3000"]))
 
 
@@ -83,8 +87,11 @@ def stop(process):
 
 
 @pytest.fixture
-def hosts():
+def hosts(tmp_path):
     with contextlib.ExitStack() as cleanup:
+        (tmp_path / "hosts").write_text(HOSTS)
+        run("mount", "--bind", tmp_path / "hosts", "/etc/hosts")
+        cleanup.callback(run, "umount", "/etc/hosts")
         run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:02", "up", "type", "bridge")
         cleanup.callback(run, "ip", "link", "delete", BRIDGE)
         run("ip", "address", "add", "10.0.0.254/24", "dev", BRIDGE)
@@ -113,7 +120,7 @@ def test_two_hosts_cover_for_each_other(hosts, record_property):
     for address, command in commands:
         if command.startswith("torii run"):
             hosts[address].start(command.replace("TOKEN", token))
-            wait_until(lambda: answer(address) == address, 120, 0.2)
+            wait_until(lambda: answer(address) == address, TIMEOUT_SECONDS, 1)
         else:
             token = hosts[address].output_of(command)
     for zone, other in (("local", second), ("second", first)):
@@ -132,7 +139,7 @@ def test_two_hosts_cover_for_each_other(hosts, record_property):
             for host in [first, second] * ROUNDS:
                 stop(host.application)
                 goals = {address: len(answers[address]) + REQUESTS_PER_OUTAGE for address in ADDRESSES}
-                wait_until(lambda: all(len(answers[address]) >= goal for address, goal in goals.items()))
+                wait_until(lambda: all(len(answers[address]) >= goal for address, goal in goals.items()), TIMEOUT_SECONDS)
                 # No gateway may repeat a POST that a stopping application has received, so this one comes afterward.
                 answers[host.address].append(answer(host.address, method="POST", body=b"order"))
                 host.start_application()
@@ -144,8 +151,9 @@ def test_two_hosts_cover_for_each_other(hosts, record_property):
     failures = collections.Counter(text for received in answers.values() for text in received if text not in ADDRESSES)
     record_property("failover_commands", len(commands))
     record_property("failover_failed_requests", failures.total())
+    assert len(commands) <= MAX_COMMANDS
     assert not failures
-    wait_until(lambda: all(answer(address) == address for address in ADDRESSES))
+    wait_until(lambda: all(answer(address) == address for address in ADDRESSES) and "failing over" not in first.output_of("torii status"), 90, 1)
 
     stop(first.application)
     wait_until(lambda: "failing over to second" in first.output_of("torii status"), 90, 1)

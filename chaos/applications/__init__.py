@@ -1,0 +1,1 @@
+"""Real applications behind `torii run`."""
