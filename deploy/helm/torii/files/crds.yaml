@@ -767,7 +767,8 @@ spec:
                       name:
                         description: >-
                           Name of the Service, the DNS name or IP address of a Host, or the
-                          `kuma.io/service` tag of a mesh service. Required.
+                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                          `h2c://` for HTTP/2. Required.
                         type: string
                       namespace:
                         description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
@@ -785,8 +786,8 @@ spec:
                     properties:
                       maxSize:
                         description: >-
-                          Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                          body.
+                          Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                          sends no body.
                         type: integer
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1509,6 +1510,12 @@ spec:
               Sets how a gateway treats the connections of clients. A change drains the
               affected connections.
             properties:
+              ambiguousPaths:
+                description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes."
+                enum:
+                - Reject
+                - Allow
+                type: string
               clientAddress:
                 description: Takes the client's address from a load balancer or CDN.
                 properties:
@@ -1556,7 +1563,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               escapedSlashes:
-                description: "What `%2F` and `%5C` in a path do: `Redirect` (the default), `Keep` or `Reject`."
+                description: "What `%2F` and `%5C` in a path do: `Keep` (the default of a Gateway), `Redirect` (that of a MeshGateway) or `Reject`."
                 enum:
                 - Redirect
                 - Keep
@@ -1575,7 +1582,7 @@ spec:
                     description: Maximum size of all headers, from 1Ki to 1Mi. Defaults to 60Ki.
                     x-kubernetes-int-or-string: true
                   underscores:
-                    description: "What a name with an underscore does: `Reject` (the default), `Drop` or `Allow`."
+                    description: "What a name with an underscore does: `Allow` (the default of a Gateway), `Reject` (that of a MeshGateway) or `Drop`."
                     enum:
                     - Reject
                     - Drop
@@ -1591,6 +1598,9 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              mergeSlashes:
+                description: "Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or with `escapedSlashes: Redirect`."
+                type: boolean
               targetRefs:
                 description: The Gateways or MeshGateways, or single listeners of them. Required.
                 items:
@@ -1638,6 +1648,14 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              upgrades:
+                description: >-
+                  The protocols that `Upgrade` may name, at most 32. Others get 403. Defaults to
+                  `websocket`, and on a Gateway also `spdy/3.1`, `tcp`, `derp`,
+                  `tailscale-control-protocol`, `proxmox-backup-protocol-v1` and `proxmox-backup-reader-protocol-v1`.
+                items:
+                  type: string
+                type: array
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3975,10 +3993,10 @@ spec:
                       description: Where the requests of some zones may go.
                       properties:
                         from:
-                          description: The zones that accept the requests. Required.
-                          items:
-                            type: string
-                          type: array
+                          description: >-
+                            The list of zones that accept the requests, or `Any` in the only entry.
+                            Required.
+                          x-kubernetes-preserve-unknown-fields: true
                         to:
                           description: A list of zones, the preferred one first, or `Any`. Required.
                           x-kubernetes-preserve-unknown-fields: true
@@ -12565,7 +12583,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             requestTimeout:
-                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             streamIdleTimeout:
@@ -12649,7 +12667,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             requestTimeout:
-                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             streamIdleTimeout:
@@ -12770,7 +12788,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             requestTimeout:
-                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             streamIdleTimeout:
@@ -15133,7 +15151,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requestTimeout:
-                        description: "Time from the end of a request to the end of its response, including retries. `0s` disables it. Defaults to 15s. Type: duration."
+                        description: "Time from the end of a request to the end of its response, including retries. `0s` disables it. Defaults to 15s, and to no limit on a Gateway. Type: duration."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       streamIdleTimeout:
