@@ -10,8 +10,8 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::{Dataplane, Zone};
 
 use super::{
-    ControlPlaneRole, NodeDisk, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, Severity, Status,
+    ControlPlaneRole, NodeDisk, ProblemCode, ProxyState, ReportedNode, ReportedProblem,
+    ReportedProxy, ReportedProxyType, ReportedZone, Severity, Status,
 };
 
 impl Status {
@@ -134,6 +134,10 @@ fn node_problems(zone: &ReportedZone) -> Vec<ReportedProblem> {
         } else if node.voter && matches!(node.disk, NodeDisk::Healthy | NodeDisk::Low) {
             working += 1;
         }
+        // The leader reports its own disk, with the details.
+        if !node.leader {
+            problems.extend(disk_problem(&zone.name, node));
+        }
     }
     let voters = zone.nodes.iter().filter(|node| node.voter).count();
     let quorum = voters / 2 + 1;
@@ -148,6 +152,26 @@ fn node_problems(zone: &ReportedZone) -> Vec<ReportedProblem> {
         ));
     }
     problems
+}
+
+fn disk_problem(zone: &str, node: &ReportedNode) -> Option<ReportedProblem> {
+    let subject = format!("node {} of zone {zone}", node.name);
+    let free_space = "free some space in the data directory's file system";
+    match node.disk {
+        NodeDisk::Unknown | NodeDisk::Healthy => None,
+        NodeDisk::Low => Some(ReportedProblem::warning(
+            ProblemCode::DiskLow,
+            format!("{subject} is low on disk space: {free_space}"),
+        )),
+        NodeDisk::Full => Some(ReportedProblem::error(
+            ProblemCode::DiskFull,
+            format!("{subject} cannot write because its disk is full: {free_space}"),
+        )),
+        NodeDisk::Stalled => Some(ReportedProblem::error(
+            ProblemCode::DiskStalled,
+            format!("{subject} cannot write because its disk has stalled: check the disk"),
+        )),
+    }
 }
 
 fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = ReportedProblem> {

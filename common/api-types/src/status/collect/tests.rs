@@ -1,6 +1,6 @@
 use crate::status::{
-    ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone,
-    Severity, Status,
+    NodeDisk, ProblemCode, ProxyState, ReportedNode, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, Severity, Status,
 };
 
 fn sidecar(id: &str, state: ProxyState) -> ReportedProxy {
@@ -65,5 +65,25 @@ fn store_that_cannot_write_is_first_error() {
         east.problems
             .push(ReportedProblem::error(code.clone(), "cannot write"));
         assert_eq!(evaluate(vec![east]).problems[0].code, code);
+    }
+}
+
+#[test]
+fn disk_of_zone_follower_is_reported() {
+    for (disk, code, severity) in [
+        (NodeDisk::Low, ProblemCode::DiskLow, Severity::Warning),
+        (NodeDisk::Full, ProblemCode::DiskFull, Severity::Error),
+        (NodeDisk::Stalled, ProblemCode::DiskStalled, Severity::Error),
+    ] {
+        let mut east = zone(Vec::new());
+        east.nodes.push(ReportedNode {
+            name: "b".to_owned(),
+            disk,
+            ..ReportedNode::default()
+        });
+        let status = evaluate(vec![east]);
+        let problem = &status.problems[0];
+        assert_eq!((&problem.code, problem.severity), (&code, severity));
+        assert!(problem.reason.starts_with("node b of zone east"));
     }
 }
