@@ -296,6 +296,7 @@ pub(crate) fn nodes(store: &Store) -> Vec<ReportedNode> {
     }
     let members = store.members().borrow().clone();
     let disks = store.disks();
+    let versions = store.timing().versions;
     let nodes = members.nodes.iter().map(|node| ReportedNode {
         name: node.name.clone(),
         address: node.address.clone(),
@@ -306,7 +307,7 @@ pub(crate) fn nodes(store: &Store) -> Vec<ReportedNode> {
         version: if node.id == members.local_id {
             env!("CARGO_PKG_VERSION").to_owned()
         } else {
-            String::new()
+            versions.get(&node.id).cloned().unwrap_or_default()
         },
         max_cluster_version: 0,
     });

@@ -180,6 +180,13 @@ async fn zone_keeps_writes_while_it_grows_fails_over_and_loses_quorum() {
     assert!(third.client("a.b.c").await.status().await.is_err());
 
     let admin = third.admin().await;
+    eventually("the versions of all nodes", async || {
+        admin
+            .status()
+            .await
+            .is_ok_and(|status| status.nodes.iter().all(|node| !node.version.is_empty()))
+    })
+    .await;
     for leader in ["b", "east"] {
         eventually("the transfer", async || {
             admin.transfer_leadership(leader).await.is_ok()

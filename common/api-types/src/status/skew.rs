@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 
-use super::{ProblemCode, ProxyState, ReportedProblem, ReportedZone, Status, ZoneKind};
+use super::{
+    ControlPlaneRole, ProblemCode, ProxyState, ReportedProblem, ReportedZone, Status, ZoneKind,
+};
 
 /// Minor version of a global node, relative to the newest node.
 const NODE_SKEW: RangeInclusive<i64> = -1..=0;
@@ -53,6 +55,10 @@ impl Status {
         {
             let version = product_version(&zone.version);
             let reason = oldest.into_iter().chain(newest).find_map(|node| {
+                // The nodes of a zone have been compared above.
+                if self.role == ControlPlaneRole::Zone {
+                    return None;
+                }
                 let peer = format!("global node {}", node.name);
                 unsupported(version, &peer, &node.version, ZONE_SKEW)
             });

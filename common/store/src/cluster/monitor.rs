@@ -155,11 +155,15 @@ impl PeerMonitor {
         let response = result.as_ref().and_then(|result| result.as_ref().ok());
         let round_trip = response.map(|(round_trip, _)| *round_trip);
         self.timing.record_round_trip(&node, round_trip);
-        // An older node does not append its time.
-        let timed = response.and_then(|(_, reply)| wire::decode::<(String, i64)>(reply).ok());
-        let offset =
-            timed.map(|(_, time)| clock_offset(sent, time, self.disk.now().as_millisecond()));
+        // An older node does not append its time and version.
+        let timed =
+            response.and_then(|(_, reply)| wire::decode::<(String, i64, String)>(reply).ok());
+        let offset = timed
+            .as_ref()
+            .map(|(_, time, _)| clock_offset(sent, *time, self.disk.now().as_millisecond()));
         self.timing.record_clock_offset(node.id, offset);
+        self.timing
+            .record_version(node.id, timed.map(|(_, _, version)| version));
         let disk = response.and_then(|(_, reply)| wire::decode::<String>(reply).ok());
         let disk = disk.and_then(|json| serde_json::from_str(&json).ok());
         self.disk.record_peer(node.id, disk);

@@ -23,6 +23,8 @@ pub struct ClusterTiming {
     pub round_trips: BTreeMap<u64, Duration>,
     /// How many milliseconds the clock of each responding peer is at least ahead, by node ID.
     pub clock_offsets_ms: BTreeMap<u64, i64>,
+    /// Torii version of each responding peer, by node ID.
+    pub versions: BTreeMap<u64, String>,
     /// Median duration of the latest writes through this node, if there were any.
     pub commit_latency: Option<Duration>,
     /// Number of leaders that this node has seen elected since it started, including the first.
@@ -37,6 +39,7 @@ pub(crate) struct TimingRecorder(Mutex<Samples>);
 struct Samples {
     pings: BTreeMap<u64, VecDeque<Duration>>,
     clock_offsets_ms: BTreeMap<u64, i64>,
+    versions: BTreeMap<u64, String>,
     commits: VecDeque<Duration>,
     elections: u64,
     /// Term and ID of the latest leader.
@@ -55,6 +58,15 @@ impl TimingRecorder {
         metrics::set_round_trip(&node.name, fastest(pings));
     }
 
+    /// Records the Torii version of a peer. `None` means that it is unknown.
+    pub(crate) fn record_version(&self, id: u64, version: Option<String>) {
+        let mut samples = self.lock();
+        match version {
+            Some(version) => samples.versions.insert(id, version),
+            None => samples.versions.remove(&id),
+        };
+    }
+
     /// Records the offset of a peer's clock. `None` means that it is unknown.
     pub(crate) fn record_clock_offset(&self, id: u64, offset_ms: Option<i64>) {
         let mut samples = self.lock();
@@ -67,6 +79,7 @@ impl TimingRecorder {
     /// Drops the measurements of nodes that have left.
     pub(crate) fn retain_members(&self, members: &[Node]) {
         let is_member = |id: &u64| members.iter().any(|node| node.id == *id);
+        self.lock().versions.retain(|id, _| is_member(id));
         self.lock().pings.retain(|id, _| is_member(id));
         self.lock().clock_offsets_ms.retain(|id, _| is_member(id));
     }
@@ -96,6 +109,7 @@ impl TimingRecorder {
         ClusterTiming {
             timeouts,
             clock_offsets_ms: samples.clock_offsets_ms.clone(),
+            versions: samples.versions.clone(),
             round_trips: round_trips.collect(),
             commit_latency: commits.get(commits.len() / 2).copied(),
             elections: samples.elections,

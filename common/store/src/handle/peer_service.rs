@@ -167,7 +167,8 @@ impl Store {
             // The disk is JSON, which any version can extend or ignore (decision 022).
             PeerRpc::Ping => {
                 let disk = serde_json::json!(self.inner.disk.measure()).to_string();
-                encode(&(disk, self.inner.disk.now().as_millisecond()))
+                let time = self.inner.disk.now().as_millisecond();
+                encode(&(disk, time, env!("CARGO_PKG_VERSION")))
             }
             PeerRpc::ReachableVoters => encode(&self.reachable_voters().await),
             PeerRpc::TransferLeader(payload) => {
