@@ -1,8 +1,10 @@
 //! Starts the components of a zone control plane and runs them until shutdown.
 
+mod dataplane_port;
 mod issuers;
 mod kuma_import;
 mod node;
+mod readiness;
 mod roles;
 mod stream_gates;
 #[cfg(test)]
@@ -13,33 +15,25 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::TaskTracker;
-use tonic::service::Routes;
 
-use torii_ads::{AdsServer, ProxyStatusTable};
+use torii_ads::ProxyStatusTable;
 use torii_api::admin::expiry::{self, ExpiringCredential};
-use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::RestCertificateError;
 use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
 use torii_api::{Api, OidcConfigError, ServerInfo, TokenKeys, router_with};
-use torii_audit::{AuditLog, Via};
+use torii_audit::AuditLog;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::token::TokenFileError;
 use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
-use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
-use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingServiceServer;
 use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
-use torii_runtime::grpc_limits::limit_streams;
-use torii_runtime::{
-    BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock,
-};
+use torii_runtime::{BindError, Readiness, Shutdown, TaskRule, Tasks, clock};
 use torii_store::{OpenError, Store};
 use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::MetricsError;
@@ -57,24 +51,18 @@ use crate::engine::last_known_good::{self, LastKnownGood};
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::gateway_api::GatewayApiStatus;
-use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker, LrsService};
-use crate::health::hds::HdsService;
+use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker};
 use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
 use crate::pki::identity::{IdentityError, ZoneIdentity};
 use crate::ports::ZoneRouters;
-use crate::proxies::admin_stream::{AdminStreamService, AdminStreams};
-use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
+use crate::proxies::admin_stream::AdminStreams;
 use crate::proxies::attestation::AttestationTokens;
-use crate::proxies::bootstrap::{self, Bootstrap};
 use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::rejections::RejectedProxies;
-use crate::proxies::stream_quota::stream_quota;
-use crate::proxies::token_exchange::TokenExchange;
-use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::failover_ports::FailoverPortReconciler;
 use crate::reconcilers::mesh_services::MeshServiceReconciler;
@@ -83,11 +71,11 @@ use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::rollouts::RolloutRunner;
 use crate::storage::local_state::LocalStateError;
 use crate::storage::replica;
-use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
+use crate::traffic::TrafficCounters;
 pub use kuma_import::KUMA_IMPORT_SECRET;
 use node::Node;
 pub use node::run;
-use stream_gates::{pause_periodically, refuse_until_ready, refuse_until_restored};
+use readiness::update_readiness;
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -205,7 +193,7 @@ fn serve(
         http: console.serve_with(router_with(plain, zone_routes())),
         api: console.serve_with(router_with(api, zone_routes())),
         diagnostics: diagnostics::router(readiness, {
-            let traffic = components.kds_client.traffic.clone();
+            let traffic = components.kds_client.traffic;
             let resolved = route_state.queries.engine.resolved_statuses();
             let zone = config.name.clone();
             telemetry
@@ -459,98 +447,6 @@ impl Components {
         .with_stop(shutdown.token())
         .with_traffic(kds_client.traffic.reports.clone())
     }
-
-    /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and the agents' streams.
-    fn dataplane_router(
-        &self,
-        identity: ZoneIdentity,
-        readiness: Readiness,
-        shutdown: &Shutdown,
-    ) -> Router {
-        let kds_client = self.kds_client.clone();
-        let config = kds_client.config;
-        let may_lack_state =
-            !replica::has_synced(&kds_client.store.view()) || config.kuma_certificate.is_some();
-        let admission = ProxyAdmission {
-            api: self.api(shutdown),
-            store: kds_client.store,
-            keys: self.keys.clone(),
-            snapshots: self.snapshots.clone(),
-            engine: kds_client.engine,
-            status_table: self.status_table.clone(),
-            grace_period: config.deregistration_delay,
-            name_release_timeout: NAME_RELEASE_TIMEOUT,
-            allow_name_only_tokens: config.name_only_dataplane_tokens,
-            shutdown: shutdown.clone(),
-            disconnects: self.disconnects.clone(),
-            advertised_services: self.advertised_services.clone(),
-            attestation_tokens: self.kds_client.attestation_tokens.clone(),
-            rejections: self.kds_client.rejections.clone(),
-        };
-        admission.start_grace_periods();
-        if may_lack_state {
-            // Also start grace periods for registrations recovered from the global, or imported
-            // from Kuma.
-            let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
-            tokio::spawn(shutdown.token().run_until_cancelled_owned(async move {
-                kds_client.wait_until_connected().await;
-                kds_client.wait_for_import().await;
-                admission.start_grace_periods();
-            }));
-        }
-        let ads = AdsServer::with_warming_timeout(
-            admission.clone(),
-            self.status_table.clone(),
-            &config.name,
-            shutdown.token(),
-            config.warming_timeout,
-        );
-        let token_exchange = config.kuma_token_socket.clone().map(TokenExchange::new);
-        let bootstrap = Bootstrap {
-            token_exchange: token_exchange.clone(),
-            admission: admission.clone(),
-            ca_pem: identity.ca_pem,
-            sans: identity.sans,
-            kuma_certificate: identity.kuma_certificate,
-            port: config.dataplane_port,
-            body_reader: Bootstrap::body_reader(),
-        };
-        let hds = HdsService {
-            admission: admission.clone(),
-        };
-        let lrs = LrsService {
-            admission: admission.clone(),
-            endpoint_health: self.endpoint_health.clone(),
-        };
-        // Bootstrap authenticates by itself, because its token is in the body.
-        let rejections = RejectionLog::new("dataplane");
-        let streams = Routes::new(ads.into_service());
-        let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
-        let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
-        let limits = ProxyRateLimitService::server(admission.clone(), kds_client.traffic.clone());
-        let streams = streams.add_service(limits);
-        let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
-        let streams = streams.add_service(traffic);
-        let tokens = ProxyTokenService::server(admission.clone());
-        let streams = streams.add_service(tokens);
-        let admin_streams = kds_client.queries.admin_streams;
-        let admin = AdminStreamService::server(admission.clone(), admin_streams);
-        let streams = streams.add_service(admin).prepare().into_axum_router();
-        let streams = limit_streams(streams, "dataplane", stream_quota);
-        let mut streams = require_authentication(streams, admission, rejections.clone());
-        if let Some(exchange) = token_exchange {
-            streams = exchange.layer(streams, rejections.clone());
-        }
-        if may_lack_state {
-            streams = refuse_until_ready(streams, readiness, kds_client.status.subscribe());
-        }
-        streams = refuse_until_restored(streams, &self.kds_client);
-        if !self.is_leader {
-            streams = pause_periodically(streams);
-        }
-        let router = bootstrap::router(Arc::new(bootstrap), rejections).fallback_service(streams);
-        self.audit_log.layer(router, Via::Dataplane)
-    }
 }
 
 /// Runs the deregistration reconciler.
@@ -582,40 +478,6 @@ async fn run_zone_ingress(
 /// Runs a reconciler that depends only on the store.
 async fn run_reconciler(store: Store, reconciler: impl Reconciler, status: ReconcileStatus) {
     torii_reconcile::run(store, reconciler, status, &Notify::new()).await;
-}
-
-/// Marks the zone ready once it has synced from a global and the engine has processed that state.
-/// Readiness does not depend on the global being reachable.
-async fn update_readiness(kds_client: KdsClient, sync_gate: Blocker) {
-    let mut progress = kds_client.engine.progress();
-    let mut kds_status = kds_client.status.subscribe();
-    while !replica::has_synced(&kds_client.store.view()) {
-        let mut reason = "the zone has not yet synced from a global control plane".to_owned();
-        {
-            let kds_status = kds_status.borrow_and_update();
-            for cause in [&kds_status.fence_reason, &kds_status.error] {
-                if !cause.is_empty() {
-                    reason.push_str(&format!(": {cause}"));
-                }
-            }
-        }
-        sync_gate.block(&reason);
-        let changed = tokio::select! {
-            changed = progress.changed() => changed,
-            changed = kds_status.changed() => changed,
-        };
-        if changed.is_err() {
-            return;
-        }
-    }
-    let reached = kds_client.store.view().revision();
-    if progress
-        .wait_for(|progress| progress.local_revision >= reached)
-        .await
-        .is_ok()
-    {
-        sync_gate.clear();
-    }
 }
 
 /// Keeps the gauges of this role from outlasting it.
