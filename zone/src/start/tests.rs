@@ -220,5 +220,11 @@ async fn zone_keeps_writes_while_it_grows_fails_over_and_loses_quorum() {
         assert!(is_stored(name), "{name}");
     }
     assert!(!is_stored("refused"));
+
+    // The log begins with members that do not include this leader.
+    let mut fourth = TestNode::new(dir.path().join("4"), 4);
+    fourth.join("d", &third).await;
+    fourth.write("grown").await;
+    fourth.stop().await;
     third.stop().await;
 }

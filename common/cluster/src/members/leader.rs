@@ -276,8 +276,10 @@ impl Members {
             entries,
             max_wait: CHANGE_TIMEOUT / 2,
         };
-        match self.send(member, &rpc, CHANGE_TIMEOUT).await? {
-            MemberResponse::Applied(applied) if applied >= entries => Ok(()),
+        match self.send(member, &rpc, CHANGE_TIMEOUT).await {
+            Ok(MemberResponse::Applied(applied)) if applied >= entries => Ok(()),
+            Err(error @ MembershipError::Unavailable(_)) => Err(error),
+            // The node would take its own `NotFound` for the news that it was removed.
             _ => Err(MembershipError::Unavailable(format!(
                 "{} has not caught up yet",
                 member.name

@@ -61,7 +61,7 @@ pub(crate) fn is_member<'a>(
 #[derive(Clone, Debug)]
 pub(crate) struct PeerAuthorizer {
     store: Store,
-    /// Member names from the node directory, used while the store has no membership.
+    /// Member names from the node directory, used until the store lists this node.
     initial_members: Arc<BTreeSet<String>>,
     referrals: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
@@ -89,15 +89,13 @@ impl PeerAuthorizer {
                 .leader_node()
                 .is_none_or(|leader| leader.name == name)
         };
-        let is_current = if members.nodes.is_empty() {
-            is_member(
-                caller,
-                self.initial_members.iter().map(String::as_str),
-                &keys,
-            )
-        } else {
-            is_member(caller, members.nodes.iter().map(|node| &*node.name), &keys)
-        };
+        // A new node replays the log from its start. Until it reaches its own entry, its store has
+        // the members and keys of the past, which may not include the leader's.
+        let is_joining = members.nodes.iter().all(|node| node.id != members.local_id);
+        if is_joining && self.initial_members.contains(&caller.name) {
+            return true;
+        }
+        let is_current = is_member(caller, members.nodes.iter().map(|node| &*node.name), &keys);
         is_current || may_be_leader(&caller.name) && self.has_referral(&caller.name)
     }
 
