@@ -178,13 +178,14 @@ class Session:
         if not versions.current.mistakes():
             self.sound[owner] = versions.current
 
-    def refuse(self, owner, version, reason, *circumstances):
-        """Notes a write that failed. During a fault, it may be stored all the same."""
+    def refuse(self, owner, version, result, *circumstances):
+        """Notes a write that failed. During a fault or after a timeout, it may be stored all the same."""
         versions = self.state.versions[owner]
         if self.state.can_write:
             if not versions.configs[version].mistakes():
+                reason = "the command timed out" if result.returncode is None else result.stderr
                 self.report("change-refused", f"a valid change of {owner}: {reason}", None, *circumstances)
-            if self.deployment.is_atomic(owner):
+            if self.deployment.is_atomic(owner) and result.returncode is not None:
                 versions.pending.discard(version)
 
     def write(self, owner, config, *flags):
@@ -196,7 +197,7 @@ class Session:
         result = self.deployment.write(owner, documents, *flags, timeout=self.timeout)
         self.traffic.writer = None
         if result.returncode not in (0, 3):
-            self.refuse(owner, version, result.stderr)
+            self.refuse(owner, version, result)
             return None
         if must_be_refused:
             self.report("loss-accepted", f"version {version} of {owner} takes a route away from its restriction, and was stored without a confirmation")

@@ -92,7 +92,7 @@ def roll_out(session, strategy):
             session.rollout = Rollout(json.loads(result.stdout)["rollout"]["name"], owner, version, verdict)
             continue
         field = "certificate_number" if owner == PLATFORM else "key"
-        session.refuse(owner, version, result.stderr, *["staged secret"] * (getattr(config, field) != getattr(current, field)))
+        session.refuse(owner, version, result, *["staged secret"] * (getattr(config, field) != getattr(current, field)))
 
 
 @action("rollout pause", "rollout promote", "rollout abort", "rollout retry")
