@@ -13,7 +13,9 @@ use super::Engine;
 use super::render::RenderedProxy;
 use crate::engine::problems::{ProblemSources, UnappliedPolicies, WithheldParts};
 use crate::gateway_api::ResolvedStatuses;
-use crate::health::endpoint_health::{DegradedService, degraded_services, failing_backends};
+use crate::health::endpoint_health::{
+    DegradedService, degraded_services, failing_backends, log_degraded_changes,
+};
 use crate::metrics;
 use crate::storage::replica;
 
@@ -139,6 +141,7 @@ impl Engine {
         if !errors_changed && sources == self.problems {
             return;
         }
+        log_degraded_changes(&self.problems.degraded_services, &sources.degraded_services);
         self.problems = sources;
         metrics::set_unhealthy_endpoints(
             self.problems

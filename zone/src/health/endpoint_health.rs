@@ -13,7 +13,7 @@ pub(crate) use backend::failing_backends;
 pub(crate) use dns::DnsChecker;
 pub(crate) use explain::{add_backend_health, add_health, add_outbound_health, traffic_failure};
 pub(crate) use lrs::LrsService;
-pub(crate) use service::{DegradedService, degraded_services};
+pub(crate) use service::{DegradedService, degraded_services, log_degraded_changes};
 pub(crate) use tracker::EndpointHealthTracker;
 
 #[cfg(test)]

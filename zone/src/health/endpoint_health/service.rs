@@ -81,6 +81,29 @@ pub(crate) fn degraded_services(
     (degraded.collect(), stale)
 }
 
+/// Logs each service that has become degraded or no longer is. Both lists are sorted, as
+/// [`degraded_services`] returns them.
+pub(crate) fn log_degraded_changes(before: &[DegradedService], after: &[DegradedService]) {
+    let contains = |list: &[DegradedService], wanted: &DegradedService| {
+        list.binary_search_by(|item| {
+            (&item.mesh, &item.service).cmp(&(&wanted.mesh, &wanted.service))
+        })
+        .is_ok()
+    };
+    for degraded in after {
+        if !contains(before, degraded) {
+            let reason = degraded.problem().reason;
+            tracing::warn!(mesh = %degraded.mesh, reason, "a service has failing endpoints");
+        }
+    }
+    for degraded in before {
+        if !contains(after, degraded) {
+            let DegradedService { mesh, service, .. } = degraded;
+            tracing::info!(%mesh, %service, "a service no longer has failing endpoints");
+        }
+    }
+}
+
 fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instance> {
     let UnhealthyEndpoint { proxy, key, .. } = unhealthy;
     let (mesh, service) = mesh_and_service(unhealthy)?;
