@@ -243,8 +243,13 @@ impl GatewayResolver {
 
     fn unknown_zones(&self, name: &NamespacedName, own: &ResolvedFailover) -> Option<ApiFailure> {
         let ports = self.objects.failover.ports_in(name, &own.targets);
-        let missing = match &own.targets {
-            ZoneList::Any => Vec::from_iter(ports.is_empty().then_some("any other zone")),
+        let missing: Vec<&str> = match &own.targets {
+            ZoneList::Any => {
+                let message = "spec.failover.zones: no other zone offers the Gateway yet, so nothing fails over: add one with `torii generate join-token zone NAME`, or check that the other zones run this version of Torii and serve the Gateway";
+                return ports
+                    .is_empty()
+                    .then(|| ApiFailure::new(UNKNOWN_ZONE, message.to_owned()));
+            }
             ZoneList::Named(zones) => {
                 let is_missing = |zone: &&str| !ports.iter().any(|port| *port.zone == **zone);
                 zones
