@@ -159,6 +159,20 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
         rm files/app.yaml
         while torii get backendservice app.default --context local; do sleep 0.1; done";
     hosts.run("global-a", zone_resource).await;
+    let logged = format!(
+        "{GET}; until grep 'has failing endpoints.*10.9.0.1:3001' ../logs/run.log; do get 10.0.0.11 /; sleep 0.2; done"
+    );
+    hosts.run("global-a", &logged).await;
+
+    let rollout = "echo '{type: RolloutStrategy, name: manual, spec: {stages: [{bake: 1h}], requiredFor: {namespaces: [default]}}}' > files/manual.yaml
+        until grep 'RolloutStrategy manual created' ../logs/run.log; do sleep 0.1; done
+        sed -i 's/port: 3001/port: 3000/' files/edge.yaml
+        until grep 'rollout .* is Progressing' ../logs/run.log; do sleep 0.1; done
+        torii rollout abort
+        until torii status | grep 'has not applied its files.*rolled back'; do sleep 0.1; done
+        sed -i 's/port: 3000/port: 3001/' files/edge.yaml; rm files/manual.yaml
+        until grep 'RolloutStrategy manual deleted' ../logs/run.log; do sleep 0.1; done";
+    hosts.run("global-a", rollout).await;
 
     // A killed proxy comes back, and a MeshGateway gets one too.
     let mesh_gateway = "echo '{type: MeshGateway, mesh: default, name: old, selectors: [{match: {kuma.io/service: old}}],
