@@ -9,7 +9,6 @@ mod console;
 pub mod context;
 mod envoy_admin;
 mod error;
-mod fixed_name;
 mod gateway_api;
 mod hostnames;
 mod json_lines;

@@ -340,24 +340,6 @@ async fn only_configured_ca_is_trusted() {
 }
 
 #[tokio::test]
-async fn connection_to_ip_verifies_host_of_url() {
-    let node = StubServer::https(&[applied(1)]).await;
-    for (host, is_valid) in [
-        ("torii.test", true),
-        ("other.test", false),
-        ("192.0.2.1", false),
-    ] {
-        let url = format!("https://{host}:{}", node.address.port());
-        let target = ControlPlaneTarget::from_url(&url, &node.ca_pem, "a.b.c").unwrap();
-        let client = RestClient::via(&target, &ConnectVia::Ip(node.address.ip())).unwrap();
-        match client.backup().await {
-            Ok(_) => assert!(is_valid, "{host}"),
-            Err(error) => assert!(!is_valid && error.to_string().contains("SAN"), "{error}"),
-        }
-    }
-}
-
-#[tokio::test]
 async fn watch_resumes_from_last_revision_until_resync() {
     let line = |revision: u64, resync: bool, names: &[&str]| {
         let changes = names.iter().map(|name| WatchChange {

@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,7 +17,6 @@ use torii_auth::tls::{
 
 use crate::context::RedactedString;
 
-use super::fixed_name::require_name;
 use super::{ClientError, HttpRequest, ProxyVariables};
 
 /// Timeout for connecting, including the proxy and the TLS handshake.
@@ -37,8 +35,6 @@ pub enum ConnectVia {
     Proxy(ProxyVariables),
     /// Directly.
     Direct,
-    /// Directly to this IP address. The certificate must be valid for the host in the URL.
-    Ip(IpAddr),
 }
 
 /// A failure to get a response.
@@ -88,17 +84,11 @@ impl HttpTransport {
     pub fn new(url: &Uri, ca: &str, via: &ConnectVia) -> Result<Self, ClientError> {
         let mut tls = tls_config(ca)?;
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        let mut authority = url.authority().map(ToString::to_string).unwrap_or_default();
-        let mut proxy = None;
-        match via {
-            ConnectVia::Proxy(variables) => proxy = variables.select(url)?,
-            ConnectVia::Direct => {}
-            ConnectVia::Ip(ip) => {
-                require_name(&mut tls, ca, url.host().unwrap_or_default())
-                    .map_err(|error| ClientError::Request(format!("{url}: {error}")))?;
-                authority = SocketAddr::new(*ip, url.port_u16().unwrap_or(443)).to_string();
-            }
-        }
+        let authority = url.authority().map(ToString::to_string).unwrap_or_default();
+        let proxy = match via {
+            ConnectVia::Proxy(variables) => variables.select(url)?,
+            ConnectVia::Direct => None,
+        };
         let build = || {
             let builder = if ca.is_empty() && url.scheme_str() == Some("https") {
                 install_provider();

@@ -18,7 +18,7 @@ use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_api_types::watch::WatchEvent;
 use torii_auth::DataplaneRole;
 use torii_client::context::ControlPlaneTarget;
-use torii_client::{ApplyOptions, ClientError, ConnectVia, ProblemDetails, RestClient};
+use torii_client::{ApplyOptions, ClientError, ProblemDetails, RestClient};
 use torii_resource::edge::OnUnprotected;
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
@@ -71,8 +71,8 @@ pub(crate) struct ControlPlaneClient {
 }
 
 impl ControlPlaneClient {
-    fn new(target: &ControlPlaneTarget, via: &ConnectVia) -> Result<Self, String> {
-        let rest = RestClient::via(target, via)
+    fn new(target: &ControlPlaneTarget) -> Result<Self, String> {
+        let rest = RestClient::new(target)
             .map_err(|error| error.summary())?
             // Kubernetes has stored the objects, so a refusal would reach nobody.
             .with_unprotected(OnUnprotected::Close)

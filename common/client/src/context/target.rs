@@ -89,21 +89,6 @@ impl ControlPlaneTarget {
         Self::merge(&ConnectionFlags::default(), context, dir, Vec::new())
     }
 
-    /// Returns the target for one URL, a PEM CA certificate and a token.
-    ///
-    /// # Errors
-    /// Fails if the URL is invalid or would expose the token, or an HTTPS address without a DNS
-    /// name lacks a CA certificate.
-    pub fn from_url(url: &str, ca: &str, token: &str) -> Result<Self, ContextError> {
-        let context = Context {
-            address: Some(url.to_owned()),
-            ca: Some(ca.to_owned()),
-            token: Some(RedactedString::new(token)),
-            ..Context::default()
-        };
-        Self::from_context(&context, Path::new(""))
-    }
-
     fn merge(
         flags: &ConnectionFlags,
         context: &Context,

@@ -18,7 +18,13 @@ fn variables(https_proxy: &str, no_proxy: &str) -> ProxyVariables {
 
 /// Returns a client for a host name that only the proxy can resolve.
 fn client(ca: &str, https_proxy: &str) -> Result<RestClient, ClientError> {
-    let target = ControlPlaneTarget::from_url("https://torii.test:5682", ca, "the-token").unwrap();
+    let target = ControlPlaneTarget {
+        addresses: vec!["https://torii.test:5682".parse().unwrap()],
+        ca: ca.to_owned(),
+        token: Some(RedactedString::new("the-token")),
+        warnings: Vec::new(),
+        origin: None,
+    };
     RestClient::via(&target, &ConnectVia::Proxy(variables(https_proxy, "")))
 }
 

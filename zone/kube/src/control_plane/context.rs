@@ -8,7 +8,6 @@ use torii_api_types::status::{ControlPlaneRole, Status};
 use torii_auth::local_ca::CA_CERTIFICATE;
 use torii_auth::tls::write_private;
 use torii_client::context::{ContextError, ContextFile, ControlPlaneTarget, RedactedString};
-use torii_client::{ConnectVia, ProxyVariables};
 use torii_resource::Mode;
 
 use super::{ControlPlaneClient, ControlPlaneError, admin_socket};
@@ -51,8 +50,7 @@ impl ConnectedControlPlane {
         let mut target = read_context(file).map_err(|error| error.to_string())?;
         let (ca_file, ca) = node_trust_bundle(file).unzip();
         target.ca = ca.unwrap_or(target.ca);
-        let via = ConnectVia::Proxy(ProxyVariables::from_env());
-        let mut client = ControlPlaneClient::new(&target, &via)?;
+        let mut client = ControlPlaneClient::new(&target)?;
         let mut status = client.status().await;
         if status
             .as_ref()
@@ -60,7 +58,7 @@ impl ConnectedControlPlane {
         {
             let old_token = target.token.as_ref().map_or("", RedactedString::expose);
             target.token = Some(RedactedString::new(&reissue_token(file, old_token).await?));
-            client = ControlPlaneClient::new(&target, &via)?;
+            client = ControlPlaneClient::new(&target)?;
             status = client.status().await;
         }
         let status = status.map_err(|error| error.to_string())?;
