@@ -312,6 +312,7 @@ impl StatusSource for GlobalRouteState {
         let schedules = members.nodes.iter();
         problems
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));
+        problems.extend(last_backup::recovery_problem(&view));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         let kuma = zones

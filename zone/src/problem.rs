@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use prost::Message as _;
 
-use torii_api::admin::problems;
+use torii_api::admin::{last_backup, problems};
 use torii_api_types::status::{ProblemCode, wire_name};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 use torii_status_proto::status::v1::{Problem, Severity};
-use torii_store::DiskState;
+use torii_store::Store;
 
 /// Creates a problem for a resource, not attributed to any proxy.
 pub(crate) fn problem(
@@ -29,16 +29,21 @@ pub(crate) fn problem(
     }
 }
 
-/// Returns the problem of the zone's disk, if it has one.
-pub(crate) fn disk_problem(zone: &str, disk: DiskState) -> Option<Problem> {
-    let found = problems::disk_problem(disk)?;
-    let severity = if found.is_error() {
-        Severity::Error
-    } else {
-        Severity::Warning
-    };
+/// Returns the problems of the zone's disk and of its backup.
+pub(crate) fn storage_problems(zone: &str, store: &Store) -> Vec<Problem> {
     let zone = ResourceKey::of::<Zone>("", zone);
-    Some(problem(found.code, &zone, severity, "", found.reason))
+    let disk = problems::disk_problem(*store.disk().borrow());
+    let backup = last_backup::recovery_problem(&store.view());
+    let mut all = Vec::new();
+    for found in disk.into_iter().chain(backup) {
+        let severity = if found.is_error() {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
+        all.push(problem(found.code, &zone, severity, "", found.reason));
+    }
+    all
 }
 
 /// Reduces the problems of `zone` to about `max_bytes`, and adds one that says so. The first error of

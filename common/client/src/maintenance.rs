@@ -95,6 +95,15 @@ impl RestClient {
         self.call(HttpRequest::new(method, "/torii/keys")).await
     }
 
+    /// Reports why the control plane's state cannot be saved. An empty `failure` clears the report.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn put_recovery_failure(&self, failure: &str) -> Result<(), ClientError> {
+        let request = HttpRequest::new(Method::PUT, "/torii/recovery-failure");
+        self.request(&request.json(&failure)?).await.map(drop)
+    }
+
     /// Discards the history before a revision.
     ///
     /// # Errors

@@ -204,6 +204,14 @@ impl ControlPlaneClient {
             .await
     }
 
+    /// Reports why the control plane's state cannot be saved. An empty `failure` clears the report.
+    pub(crate) async fn put_recovery_failure(
+        &self,
+        failure: &str,
+    ) -> Result<(), ControlPlaneError> {
+        self.fence(self.rest.put_recovery_failure(failure)).await
+    }
+
     /// Lists the members of the control plane.
     pub(crate) async fn members(&self) -> Result<Vec<MemberInfo>, ControlPlaneError> {
         Ok(self.rest.members().await?.members)

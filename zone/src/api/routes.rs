@@ -37,7 +37,7 @@ use utoipa_axum::routes;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::gateway_api::{GatewayApiStatus, local_status};
 use crate::kds_client::{KdsClientStatus, accept_global};
-use crate::problem::disk_problem;
+use crate::problem::storage_problems;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::rejections::RejectedProxies;
 
@@ -186,10 +186,7 @@ impl ZoneRouteState {
         let kds_status = self.kds_status.borrow().clone();
         problems.extend(kds_status.problems(&self.queries.zone));
         problems.extend(self.rejections.problems());
-        problems.extend(disk_problem(
-            &self.queries.zone,
-            *self.store.disk().borrow(),
-        ));
+        problems.extend(storage_problems(&self.queries.zone, &self.store));
         let (cluster_id, epoch, revision) = progress
             .checkpoint
             .map(|checkpoint| {

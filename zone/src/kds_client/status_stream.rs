@@ -22,7 +22,7 @@ use torii_status_proto::status::v1::{Problem, ZoneReport};
 use super::liveness::Liveness;
 use super::{KdsClient, KdsClientStatus, connect};
 use crate::engine::EngineProgress;
-use crate::problem::{disk_problem, limit_size};
+use crate::problem::{limit_size, storage_problems};
 use crate::proxies::inventory::InventoryDelta;
 
 /// Maximum time to batch changes while proxies apply an update. Otherwise every ACK would be its
@@ -191,7 +191,7 @@ fn base_report(
 ) -> ZoneReport {
     problems.extend(status.problems(&kds.config.name));
     problems.extend(kds.rejections.problems());
-    problems.extend(disk_problem(&kds.config.name, *kds.store.disk().borrow()));
+    problems.extend(storage_problems(&kds.config.name, &kds.store));
     let (cluster_id, epoch, revision) = progress
         .checkpoint
         .map(|checkpoint| {

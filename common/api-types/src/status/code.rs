@@ -172,7 +172,7 @@ problem_codes! {
         DiskFull,
         /// A write to a store's disk does not finish.
         DiskStalled,
-        /// A global node fails to save or delete its scheduled backups.
+        /// Scheduled backups fail, or `torii-kube` cannot save a control plane's state to its Secret.
         BackupFailed,
         /// The network between global nodes is too slow for their heartbeats.
         SlowNetwork,

@@ -1,4 +1,4 @@
-//! Records when the global control plane last made a complete backup, and which schedules fail.
+//! Records when the global control plane last made a complete backup, and which backups fail.
 //!
 //! Both are replicated metadata, so every node reports them, also after a restart.
 
@@ -13,6 +13,7 @@ pub const METRIC: &str = "torii_last_backup_timestamp_seconds";
 pub const METRIC_HELP: &str = "Time at which any node last sent a complete backup or saved a scheduled one, in seconds since the Unix epoch. 0 if there has been none.";
 
 const METADATA_KEY: &str = "last-backup";
+const RECOVERY_FAILURE_KEY: &str = "recovery-failure";
 
 /// Stores the time of a backup. A failure is only logged, because a backup must also work without a
 /// quorum or disk space.
@@ -50,6 +51,22 @@ pub async fn record_schedule(
     store.propose(proposal).await.map(drop)
 }
 
+/// Stores why `torii-kube` cannot save the control plane's state. An empty `failure` clears it.
+/// Returns whether that is a change.
+pub(super) async fn record_recovery(store: &Store, failure: String) -> Result<bool, Error> {
+    let value = (!failure.is_empty()).then(|| Bytes::from(failure));
+    let view = store.linearizable().await?;
+    if view.metadata_value(RECOVERY_FAILURE_KEY) == value.as_ref() {
+        return Ok(false);
+    }
+    let proposal = Proposal {
+        metadata: [(RECOVERY_FAILURE_KEY.to_owned(), value)].into(),
+        ..Proposal::default()
+    };
+    store.propose(proposal).await?;
+    Ok(true)
+}
+
 fn time_entry(time: Timestamp) -> (String, Option<Bytes>) {
     let seconds = Bytes::from(time.as_second().to_string());
     (METADATA_KEY.to_owned(), Some(seconds))
@@ -71,6 +88,16 @@ pub fn schedule_problem(view: &View, node: &str) -> Option<ReportedProblem> {
     let reason = format!("scheduled backups fail: {failure}");
     Some(ReportedProblem {
         subject: format!("node {node}"),
+        ..ReportedProblem::warning(ProblemCode::BackupFailed, reason)
+    })
+}
+
+/// Returns a warning if `torii-kube` cannot save the control plane's state.
+pub fn recovery_problem(view: &View) -> Option<ReportedProblem> {
+    let failure = String::from_utf8_lossy(view.metadata_value(RECOVERY_FAILURE_KEY)?);
+    let reason = format!("recent changes are only on the volumes: {failure}");
+    Some(ReportedProblem {
+        subject: "control plane".to_owned(),
         ..ReportedProblem::warning(ProblemCode::BackupFailed, reason)
     })
 }

@@ -3,7 +3,7 @@
 use std::io;
 
 use axum::body::Body;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderValue, StatusCode, header};
@@ -184,4 +184,26 @@ pub(crate) async fn compact(request: AuthenticatedRequest) -> Result<Response, P
         json::response(StatusCode::OK, &retained),
         newest,
     ))
+}
+
+/// Records why `torii-kube` cannot save the control plane's state to its Secret.
+///
+/// Status shows the reason as a warning, until an empty string clears it.
+#[utoipa::path(
+    put, path = "/torii/recovery-failure", operation_id = "putRecoveryFailure", tag = "Maintenance",
+    request_body(content((String = "application/json"))),
+    responses((status = 204, description = "The reason is stored.")),
+)]
+pub(crate) async fn put_recovery_failure(
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ManageStore)?;
+    let failure: String = serde_json::from_slice(&request.body).map_err(|error| {
+        Problem::bad_request(format!("the body must be a JSON string: {error}"))
+    })?;
+    if last_backup::record_recovery(&request.api.store, failure).await? {
+        // Unlike metadata, the record has a revision, which makes a zone send its status.
+        request.audit("Recovery", "failure", Outcome::Updated).await;
+    }
+    Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -104,6 +104,9 @@ fn system_routes() -> Routes {
         .route(Action::ManageStore, || routes!(maintenance::list_keys))
         .route(Action::ManageStore, || routes!(maintenance::rotate_keys))
         .route(Action::ManageStore, || routes!(maintenance::compact))
+        .route(Action::ManageStore, || {
+            routes!(maintenance::put_recovery_failure)
+        })
 }
 
 /// Counts the work of a request against the shares of its user, unless that is an admin.

@@ -2,6 +2,7 @@
 
 use http_body_util::BodyExt as _;
 use torii_api::admin::audit::AuditPage;
+use torii_api::admin::last_backup::recovery_problem;
 use torii_resource::kinds::GlobalSecret;
 use torii_store::{backup::Backup, state::audit};
 
@@ -206,4 +207,19 @@ async fn backup_stream_fails_when_token_is_revoked() {
         backup.collect().await.is_err(),
         "a truncated backup must end with an error"
     );
+}
+
+#[tokio::test]
+async fn recovery_failure_is_a_problem_until_cleared() {
+    let fixture = Fixture::global().await;
+    let path = "/torii/recovery-failure";
+    let before = fixture.revision();
+    for _ in 0..2 {
+        assert_eq!(fixture.put(path, r#""over quota""#).await.status, 204);
+        assert_eq!(fixture.revision(), before + 1);
+    }
+    let problem = recovery_problem(&fixture.api.store.view()).unwrap();
+    assert!(problem.reason.ends_with("over quota"), "{problem:?}");
+    assert_eq!(fixture.put(path, r#""""#).await.status, 204);
+    assert!(recovery_problem(&fixture.api.store.view()).is_none());
 }

@@ -114,14 +114,28 @@ impl StateSecret {
         let _ = fs::create_dir_all(&self.dir);
         let mut watcher = DirWatcher::new(&self.dir);
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+        let mut reported = None;
         loop {
             // The files of a node that is cut off can be older than the Secret.
             node.wait_for_quorum().await;
-            match Box::pin(self.save()).await {
+            let saved = Box::pin(self.save()).await;
+            let failure = match &saved {
+                Ok(_) => String::new(),
+                Err(error) => format!("failed to write the Secret {secret}: {error}"),
+            };
+            if reported.as_ref() != Some(&failure) {
+                let result = node.put_recovery_failure(&failure).await;
+                reported = result.is_ok().then_some(failure);
+            }
+            match saved {
                 Ok(bytes) => {
-                    backoff.reset();
                     let seconds = 1 + (bytes / BYTES_PER_SECOND) as u64;
                     tokio::time::sleep(Duration::from_secs(seconds)).await;
+                    if reported.is_none() {
+                        backoff.wait().await;
+                        continue;
+                    }
+                    backoff.reset();
                     tokio::select! {
                         Some(_) = versions.next() => {}
                         () = watcher.changed() => {}

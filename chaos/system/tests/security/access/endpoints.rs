@@ -492,6 +492,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Both,
+        Method::PUT,
+        "/torii/recovery-failure",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
         Method::GET,
         "/torii/hostnames",
         Action::ReadStatus,
