@@ -8,8 +8,10 @@ use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::api::Patch;
 use kube::core::ObjectMeta;
 use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
 use tokio::time::Instant;
 use torii_api_types::members::MemberInfo;
 use torii_resource::Mode;
@@ -65,6 +67,17 @@ pub(crate) async fn read(client: &Client, namespace: &str, pod: &str) -> Result<
         .and_then(|secret| secret.data?.remove(pod))
         .unwrap_or_default()
         .0)
+}
+
+/// Removes the token that a pod is about to use, so that it gets another one if its join fails. A token
+/// is valid for one key, and each attempt has a new key.
+pub(crate) async fn remove(client: &Client, namespace: &str, pod: &str) -> Result<(), ApiError> {
+    let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+    let patch = Patch::Merge(json!({ "data": { pod: null } }));
+    secrets
+        .patch(SECRET_NAME, &cluster::patch_params(), &patch)
+        .await?;
+    Ok(())
 }
 
 /// Discards the tokens of a cluster that no longer exists.
@@ -172,6 +185,7 @@ async fn reconcile(
     let current = current.unwrap_or_default();
     let mut expirations = token_expirations(&current);
     let mut data = current.data.unwrap_or_default();
+    expirations.retain(|node, _| data.contains_key(node));
     let is_member = |node: &str| {
         let name = member_name(&tracker.mode, node);
         members

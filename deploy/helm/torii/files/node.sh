@@ -8,9 +8,10 @@ has_data() {
     # A zone without Raft has no node directory.
     [ -e "$data_dir/node/cluster.yaml" ] || { [ "${POD_NAME##*-}" = 0 ] && [ -e "$data_dir/store/log" ]; }
 }
-join_dir=/tmp/join-$role
-rm -rf "$join_dir"
+# On the volume, because a node that restarts before it is a member needs its token again.
+join_dir=$HOME/join-$role
 if ! has_data; then
+    rm -rf "$join_dir"
     # The first process of a container ignores a signal that it has no handler for.
     trap 'exit 1' TERM
     torii-kube prepare-node --role "$role" --data-dir "$data_dir" --join-dir "$join_dir" &

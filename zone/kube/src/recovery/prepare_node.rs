@@ -113,6 +113,7 @@ async fn try_prepare(client: &Client, flags: &PrepareFlags) -> Result<bool, Stat
     match start {
         Start::Wait => return Ok(false),
         Start::Join(peer) => {
+            join_tokens::remove(client, namespace, identity).await?;
             fs::create_dir_all(&flags.join_dir)?;
             write_private(&flags.join_dir.join("token"), &token)?;
             write_private(&flags.join_dir.join("peer"), peer.as_bytes())?;
