@@ -51,6 +51,9 @@ metadata:
   name: {{ $name }}-{{ $node }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "torii.labels" $ | nindent 4 }}
+  annotations:
+    # The volumes outlive a rollback and an uninstall, and the nodes find each other only at the addresses stored there.
+    helm.sh/resource-policy: keep
 spec:
   selector:
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $node }}
