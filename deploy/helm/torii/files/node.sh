@@ -28,7 +28,14 @@ fi
 if [ -n "${LISTEN_ADDRESS:-}" ]; then
     # The node advertises the IP of its own Service, because pod IPs are not stable. The short name would resolve to the
     # pod's IP through /etc/hosts.
-    until entry=$(getent hosts "$POD_NAME.$POD_NAMESPACE.svc"); do sleep 1; done
+    service=$POD_NAME.$POD_NAMESPACE.svc
+    # With the previous answer, a node restarts while the cluster's DNS is down.
+    until entry=$(getent hosts "$service" || grep -s ' ' "$HOME/service-address"); do
+        echo "waiting until $service resolves" >&2
+        sleep 1
+    done
+    # The volume may be full.
+    echo "$entry" > "$HOME/service-address" || true
     set -- "$@" --address "${entry%% *}" --listen-address "$LISTEN_ADDRESS" --san "$SAN,$POD_NAME"
     if [ "$role" = zone ] && [ ! -e "$join_dir/peer" ]; then
         set -- "$@" --raft
