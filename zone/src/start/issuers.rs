@@ -1,6 +1,9 @@
 //! Starts the zone's clients of token issuers and ACME CAs.
 
+use std::time::Duration;
+
 use torii_api_types::gateway_api::ApiObjectId;
+use torii_api_types::maintenance::AWAITS_CLUSTER_FILE;
 use torii_issuers::{IssuerContext, acme, keys};
 use torii_reconcile::ReconcileStatus;
 use torii_resource::edge::ACMECertificate;
@@ -9,6 +12,8 @@ use torii_runtime::Tasks;
 
 use crate::engine::last_known_good;
 use crate::kds_client::KdsClient;
+
+const RESTORE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn spawn(tasks: &Tasks, zone: &KdsClient, reconcile_status: ReconcileStatus) {
     let context = IssuerContext {
@@ -27,5 +32,12 @@ pub(super) fn spawn(tasks: &Tasks, zone: &KdsClient, reconcile_status: Reconcile
         };
         statuses.borrow().as_ref()?.get(&id).cloned()
     });
-    tasks.spawn_loop("ACME", controller);
+    let marker = zone.config.data_dir.join(AWAITS_CLUSTER_FILE);
+    tasks.spawn_loop("ACME", async move {
+        // Without the cluster's objects, the restored accounts, orders and back-offs look unused.
+        while marker.exists() {
+            tokio::time::sleep(RESTORE_POLL_INTERVAL).await;
+        }
+        Box::pin(controller).await;
+    });
 }
