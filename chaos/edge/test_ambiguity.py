@@ -1,4 +1,4 @@
-"""Paths and header names that backends read in different ways (decision 054)."""
+"""Paths and header names that backends read in different ways (decision 052)."""
 
 import itertools
 import random

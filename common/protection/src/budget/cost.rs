@@ -23,7 +23,7 @@ const MATCH: GatewayCost = config(2_560);
 /// A filter or policy of one match, without its values.
 const FILTER: GatewayCost = config(3 << 10);
 const LIST_ITEM: GatewayCost = config(576);
-/// The most that a route lists to remove the spellings of one header with `_` (decision 054).
+/// The most that a route lists to remove the spellings of one header with `_` (decision 052).
 const HEADER_ALIASES: GatewayCost = config(8 << 10);
 /// One byte of a string.
 pub(super) const TEXT: GatewayCost = config(3);

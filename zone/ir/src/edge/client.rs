@@ -74,7 +74,7 @@ pub struct ClientSettings {
     pub max_tls: Option<TlsVersion>,
 }
 
-/// What a chain does with the paths, header names and upgrades of requests (decision 054).
+/// What a chain does with the paths, header names and upgrades of requests (decision 052).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestRules<'a> {
     /// The handling of `%2F` and `%5C`.

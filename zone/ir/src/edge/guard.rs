@@ -1,5 +1,5 @@
 //! What a virtual host refuses or removes because a backend could read it otherwise than Envoy does
-//! (decision 054).
+//! (decision 052).
 
 use std::collections::BTreeSet;
 

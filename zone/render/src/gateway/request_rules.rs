@@ -1,4 +1,4 @@
-//! Renders what a connection manager does with slashes, underscores and upgrades (decision 054).
+//! Renders what a connection manager does with slashes, underscores and upgrades (decision 052).
 
 use torii_ir::HttpSettings;
 use torii_ir::edge::{ClientSettings, EscapedSlashes, RequestRules, Underscores, header_alias};

@@ -1,5 +1,5 @@
 //! Decides which paths a host refuses, and which headers it removes, so that no other reading of a request
-//! avoids a protected route (decision 054).
+//! avoids a protected route (decision 052).
 //!
 //! Without `..`, all readings of a path agree up to its first segment that is not plain. They therefore
 //! agree on each exact or prefix match that ends before that segment.
