@@ -52,6 +52,13 @@ def test_volume_loss(cluster):
     assert identity() == before
     assert len(members()) == len(NODES)
 
+    # Like a rollback to fewer replicas, this removes the nodes' Services from the release.
+    cluster.helm("uninstall", "torii", "--namespace", SYSTEM_NAMESPACE)
+    cluster.wait_until("the nodes are gone", lambda: not cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods")["items"])
+    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
+    cluster.wait_until("the reinstalled nodes have a quorum", all_ready)
+    assert identity() == before
+
 
 def create_mesh(cluster, mesh):
     cluster.wait_until(
