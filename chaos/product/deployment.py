@@ -72,12 +72,12 @@ class Deployment:
         command = [*self.enter, self.binary, *arguments, *token]
         return run_program(command, stream(documents), timeout, TORII_CONFIG=str(DIR / f"{at}.yaml"), **environment)
 
-    def rest(self, path, at="global", user=None, headers=None, send=request, **options):
+    def rest(self, path, at="global", user=None, headers=None, send=request, timeout=5, **options):
         """Returns the response of the first available host of a control plane. Raises `OSError` if there is none."""
         headers = headers or {"authorization": f"Bearer {(DIR / f'{user or at}.token').read_text()}", "content-type": "application/json"}
         for address, port in list(self.servers[at]):
             with contextlib.suppress(OSError, http.client.HTTPException):
-                response = send(address, path, headers, host=f"{address}:{port}", server_name=address, port=port, source=None, timeout=5, **options)
+                response = send(address, path, headers, host=f"{address}:{port}", server_name=address, port=port, source=None, timeout=timeout, **options)
                 if response.status < 500:
                     return response
             self.servers[at].append(self.servers[at].pop(0))

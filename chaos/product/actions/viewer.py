@@ -30,7 +30,8 @@ def answers(session):
     deployment, revision = session.deployment, session.deployment.rest("/torii/status").echo["revision"]
     proxy = deployment.rest("/torii/status").echo["zones"][0]["proxies"][0]["id"]
     secret = "shop-keys.shop"
-    for template, operations in deployment.rest("/torii/openapi.json").echo["paths"].items():
+    # The first request generates the document, which takes an unoptimized build seconds.
+    for template, operations in deployment.rest("/torii/openapi.json", timeout=60).echo["paths"].items():
         name = secret if template.startswith("/opaquesecrets") else proxy.partition("/")[2]
         path = template.replace("{mesh}", "default").replace("{revisions}", f"1..{revision}")
         if template.startswith(("/opaquesecrets", "/torii/proxies", "/meshes/{mesh}/dataplanes")):
