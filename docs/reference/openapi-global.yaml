@@ -146,7 +146,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -213,7 +212,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -336,7 +334,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -403,7 +400,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -524,7 +520,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -590,7 +585,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -710,7 +704,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -776,7 +769,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -896,7 +888,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -962,7 +953,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1083,7 +1073,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1128,7 +1117,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1239,7 +1227,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1305,7 +1292,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1425,7 +1411,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1491,7 +1476,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1612,7 +1596,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1657,7 +1640,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1768,7 +1750,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1834,7 +1815,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1954,7 +1934,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2020,7 +1999,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2140,7 +2118,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2206,7 +2183,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2364,7 +2340,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2430,7 +2405,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2550,7 +2524,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2616,7 +2589,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2757,7 +2729,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2823,7 +2794,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2943,7 +2913,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3009,7 +2978,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3241,7 +3209,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3307,7 +3274,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3503,7 +3469,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3569,7 +3534,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3689,7 +3653,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3755,7 +3718,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3877,7 +3839,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3944,7 +3905,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4065,7 +4025,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4131,7 +4090,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4251,7 +4209,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4317,7 +4274,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4437,7 +4393,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4503,7 +4458,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4661,7 +4615,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4727,7 +4680,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4847,7 +4799,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4913,7 +4864,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5033,7 +4983,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5099,7 +5048,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5220,7 +5168,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5265,7 +5212,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5376,7 +5322,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5442,7 +5387,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5563,7 +5507,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5608,7 +5551,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5719,7 +5661,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5785,7 +5726,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6075,7 +6015,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6142,7 +6081,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6373,7 +6311,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6419,7 +6356,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6887,7 +6823,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6954,7 +6889,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7077,7 +7011,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7144,7 +7077,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7267,7 +7199,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7334,7 +7265,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7457,7 +7387,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7524,7 +7453,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7647,7 +7575,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7714,7 +7641,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7837,7 +7763,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7904,7 +7829,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8027,7 +7951,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8094,7 +8017,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8217,7 +8139,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8284,7 +8205,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8407,7 +8327,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8474,7 +8393,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8628,7 +8546,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8695,7 +8612,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8818,7 +8734,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8885,7 +8800,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9008,7 +8922,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9075,7 +8988,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9198,7 +9110,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9265,7 +9176,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9388,7 +9298,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9455,7 +9364,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9578,7 +9486,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9645,7 +9552,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9768,7 +9674,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9835,7 +9740,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9958,7 +9862,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10025,7 +9928,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10148,7 +10050,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10215,7 +10116,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10338,7 +10238,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10405,7 +10304,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10528,7 +10426,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10595,7 +10492,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10719,7 +10615,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10765,7 +10660,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10879,7 +10773,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10946,7 +10839,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11069,7 +10961,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11136,7 +11027,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11259,7 +11149,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11326,7 +11215,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11449,7 +11337,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11516,7 +11403,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11639,7 +11525,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11706,7 +11591,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11829,7 +11713,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11896,7 +11779,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12020,7 +11902,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12066,7 +11947,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12180,7 +12060,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12247,7 +12126,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12370,7 +12248,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12437,7 +12314,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12560,7 +12436,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12627,7 +12502,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12750,7 +12624,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12817,7 +12690,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13001,7 +12873,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13068,7 +12939,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13191,7 +13061,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13258,7 +13127,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13381,7 +13249,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13448,7 +13315,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13571,7 +13437,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13638,7 +13503,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13761,7 +13625,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13828,7 +13691,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13951,7 +13813,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -14018,7 +13879,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -14142,7 +14002,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -14188,7 +14047,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -14372,7 +14230,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -14438,7 +14295,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15432,7 +15288,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15498,7 +15353,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15694,7 +15548,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15760,7 +15613,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15880,7 +15732,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15946,7 +15797,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16067,7 +15917,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16112,7 +15961,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16261,7 +16109,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16327,7 +16174,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16514,7 +16360,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16580,7 +16425,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16700,7 +16544,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16766,7 +16609,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16924,7 +16766,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16990,7 +16831,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -17110,7 +16950,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -17176,7 +17015,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -18102,7 +17940,7 @@ paths:
     get:
       tags:
       - Cluster
-      summary: Lists the global nodes.
+      summary: Lists the nodes.
       operationId: listMembers
       responses:
         "200":
@@ -18110,13 +17948,19 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/MemberList"
+                $ref: openapi-schemas.yaml#/components/schemas/MemberList
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "409":
+          description: The zone runs without `--raft`.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
         "503":
           $ref: "#/components/responses/Unavailable"
     post:
@@ -18128,7 +17972,7 @@ paths:
         content:
           application/json:
             schema:
-              $ref: "#/components/schemas/JoinTokenRequest"
+              $ref: openapi-schemas.yaml#/components/schemas/JoinTokenRequest
         required: true
       responses:
         "200":
@@ -18136,7 +17980,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/JoinTokenResponse"
+                $ref: openapi-schemas.yaml#/components/schemas/JoinTokenResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -18165,7 +18009,7 @@ paths:
         content:
           application/json:
             schema:
-              $ref: "#/components/schemas/JoinRequest"
+              $ref: openapi-schemas.yaml#/components/schemas/JoinRequest
         required: true
       responses:
         "200":
@@ -18173,7 +18017,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/JoinResponse"
+                $ref: openapi-schemas.yaml#/components/schemas/JoinResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -18209,7 +18053,7 @@ paths:
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/RemoveMemberResponse"
+                $ref: openapi-schemas.yaml#/components/schemas/RemoveMemberResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -18619,6 +18463,34 @@ paths:
                 $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/recovery-failure:
+    put:
+      tags:
+      - Maintenance
+      summary: Records why `torii-kube` cannot save the control plane's state to its Secret.
+      description: Status shows the reason as a warning, until an empty string clears it.
+      operationId: putRecoveryFailure
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: string
+        required: true
+      responses:
+        "204":
+          description: The reason is stored.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/resources:
     put:
       tags:
@@ -18665,7 +18537,6 @@ paths:
         schema:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -19237,7 +19108,7 @@ paths:
     get:
       tags:
       - Tokens
-      summary: Lists the unexpired tokens that this control plane issued.
+      summary: Lists the unexpired and the renewable tokens that this control plane issued.
       operationId: listTokens
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -19610,7 +19481,6 @@ paths:
         schema:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20087,7 +19957,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -20153,7 +20022,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20373,7 +20241,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -20419,7 +20286,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20555,7 +20421,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -20600,7 +20465,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20986,7 +20850,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -21031,7 +20894,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -21423,7 +21285,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -21489,7 +21350,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -21654,20 +21514,6 @@ components:
               Zones and users that would lose access in the next phase, each with a suggested fix. Only
               returned to admins.
       description: Response body of `GET /torii/ca`.
-    ClusterMember:
-      type: object
-      description: A node's name and address.
-      required:
-      - name
-      - address
-      properties:
-        name:
-          type: string
-          description: Node name, unique in the cluster.
-        address:
-          type: string
-          description: IP address that the node uses for all ports.
-          example: "10.0.0.4"
     FinalizeUpgradeResponse:
       type: object
       description: Response body of `POST /torii/upgrade/finalize`.
@@ -21679,145 +21525,6 @@ components:
           format: int32
           description: The cluster version that is now in effect.
           minimum: 0
-    JoinRequest:
-      type: object
-      description: Request body of `POST /torii/members/join`.
-      required:
-      - certificateRequest
-      properties:
-        certificateRequest:
-          type: string
-          description: Certificate signing request (PEM). The private key stays on the joining node.
-      additionalProperties: false
-    JoinResponse:
-      type: object
-      description: >-
-        Response body of `POST /torii/members/join`, with the contents of the new
-        node's directory.
-      required:
-      - clusterId
-      - certificate
-      - authorities
-      - members
-      - storeKeys
-      properties:
-        clusterId:
-          type: string
-          description: Cluster ID.
-        certificate:
-          type: string
-          description: The node's certificate (PEM).
-        authorities:
-          type: string
-          description: >-
-            Current trust bundle of the cluster (PEM). The bundle in the join token may be
-            outdated.
-        members:
-          type: array
-          items:
-            $ref: "#/components/schemas/ClusterMember"
-          description: All members, including the new node.
-        storeKeys:
-          type: string
-          description: Keys for encryption at rest.
-    JoinTokenRequest:
-      type: object
-      description: Request body of `POST /torii/members`, which issues a join token.
-      required:
-      - name
-      - address
-      - validFor
-      properties:
-        name:
-          type: string
-          description: Name of the new node.
-        address:
-          type: string
-          description: IP address that the new node will use for all ports.
-          example: "10.0.0.4"
-        validFor:
-          type: string
-          description: Lifetime of the token, such as `1h`.
-          example: 1h
-      additionalProperties: false
-    JoinTokenResponse:
-      type: object
-      description: Response body of `POST /torii/members`.
-      required:
-      - token
-      - at
-      properties:
-        token:
-          type: string
-          description: The token that the new node authenticates with.
-        at:
-          type: string
-          description: Address of the responding node.
-          example: "10.0.0.4"
-    MemberInfo:
-      type: object
-      description: A member, as seen by the responding node.
-      required:
-      - name
-      - address
-      - voter
-      - leader
-      - reachable
-      properties:
-        name:
-          type: string
-          description: Node name.
-        address:
-          type: string
-          description: Peer address.
-        voter:
-          type: boolean
-          description: Whether the node counts toward the quorum. `false` for a learner.
-        leader:
-          type: boolean
-          description: Whether the node is the leader.
-        reachable:
-          type: boolean
-          description: Whether the node responded.
-        lag:
-          type:
-          - integer
-          - "null"
-          format: int64
-          description: |-
-            Number of log entries that the node has yet to sync to its disk and apply, or `None` if it is
-            unreachable.
-          minimum: 0
-        roundTripMs:
-          type:
-          - integer
-          - "null"
-          format: int64
-          description: >-
-            Round-trip time from the responding node in milliseconds, if it has been
-            measured.
-          minimum: 0
-    MemberList:
-      type: object
-      description: Response body of `GET /torii/members`.
-      required:
-      - members
-      properties:
-        members:
-          type: array
-          items:
-            $ref: "#/components/schemas/MemberInfo"
-          description: All members, sorted by name.
-    RemoveMemberResponse:
-      type: object
-      description: Response body of `DELETE /torii/members/{name}`.
-      properties:
-        warnings:
-          type: array
-          items:
-            type: string
-          description: Remaining risks and follow-up actions for the operator.
-          default: []
     RestoreCommitRequest:
       type: object
       description: Request that commits a restore after all parts have been uploaded.
@@ -21846,6 +21553,11 @@ components:
               Record of the admin token that the client issued itself for use after the restore. Storing
               it allows that token to be revoked by user name, like any other.
           - type: "null"
+        keysFromBackup:
+          type: boolean
+          description: |-
+            Whether to take the signing keys and mesh CAs from a backup of this cluster. Those of another
+            cluster's backup are always taken.
     RestoreImpact:
       type: object
       description: The zones and proxies that a restore would affect.
@@ -22109,13 +21821,6 @@ components:
       schema:
         type: string
         pattern: ^\*$
-    Prefer:
-      name: Prefer
-      in: header
-      description: With `wait=0`, a zone responds without waiting for the write to be replicated.
-      required: false
-      schema:
-        type: string
     Torii-Emergency:
       name: Torii-Emergency
       in: header

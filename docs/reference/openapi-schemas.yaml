@@ -445,6 +445,20 @@ components:
         reason:
           type: string
           description: Why the candidate was or was not selected.
+    ClusterMember:
+      type: object
+      description: A node's name and address.
+      required:
+      - name
+      - address
+      properties:
+        name:
+          type: string
+          description: Node name, unique in the cluster.
+        address:
+          type: string
+          description: IP address that the node uses for all ports.
+          example: "10.0.0.4"
     Configuration:
       type: object
       description: |-
@@ -1454,6 +1468,81 @@ components:
             $ref: "#/components/schemas/DataplaneTokenRequest"
             description: A dataplane token, from the proxy's zone.
       description: The token that a host receives for its join token.
+    JoinRequest:
+      type: object
+      description: Request body of `POST /torii/members/join`.
+      required:
+      - certificateRequest
+      properties:
+        certificateRequest:
+          type: string
+          description: Certificate signing request (PEM). The private key stays on the joining node.
+      additionalProperties: false
+    JoinResponse:
+      type: object
+      description: >-
+        Response body of `POST /torii/members/join`, with the contents of the new
+        node's directory.
+      required:
+      - clusterId
+      - certificate
+      - authorities
+      - members
+      - storeKeys
+      properties:
+        clusterId:
+          type: string
+          description: Cluster ID.
+        certificate:
+          type: string
+          description: The node's certificate (PEM).
+        authorities:
+          type: string
+          description: >-
+            Current trust bundle of the cluster (PEM). The bundle in the join token may be
+            outdated.
+        members:
+          type: array
+          items:
+            $ref: "#/components/schemas/ClusterMember"
+          description: All members, including the new node.
+        storeKeys:
+          type: string
+          description: Keys for encryption at rest.
+    JoinTokenRequest:
+      type: object
+      description: Request body of `POST /torii/members`, which issues a join token.
+      required:
+      - name
+      - address
+      - validFor
+      properties:
+        name:
+          type: string
+          description: Name of the new node.
+        address:
+          type: string
+          description: IP address that the new node will use for all ports.
+          example: "10.0.0.4"
+        validFor:
+          type: string
+          description: Lifetime of the token, such as `1h`.
+          example: 1h
+      additionalProperties: false
+    JoinTokenResponse:
+      type: object
+      description: Response body of `POST /torii/members`.
+      required:
+      - token
+      - at
+      properties:
+        token:
+          type: string
+          description: The token that the new node authenticates with.
+        at:
+          type: string
+          description: Address of the responding node.
+          example: "10.0.0.4"
     KindCount:
       type: object
       description: Number of resources of one kind.
@@ -1853,6 +1942,60 @@ components:
           items:
             $ref: "#/components/schemas/MatchedDataplane"
           description: The Dataplanes.
+    MemberInfo:
+      type: object
+      description: A member, as seen by the responding node.
+      required:
+      - name
+      - address
+      - voter
+      - leader
+      - reachable
+      properties:
+        name:
+          type: string
+          description: Node name.
+        address:
+          type: string
+          description: Peer address.
+        voter:
+          type: boolean
+          description: Whether the node counts toward the quorum. `false` for a learner.
+        leader:
+          type: boolean
+          description: Whether the node is the leader.
+        reachable:
+          type: boolean
+          description: Whether the node responded.
+        lag:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: |-
+            Number of log entries that the node has yet to sync to its disk and apply, or `None` if it is
+            unreachable.
+          minimum: 0
+        roundTripMs:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: >-
+            Round-trip time from the responding node in milliseconds, if it has been
+            measured.
+          minimum: 0
+    MemberList:
+      type: object
+      description: Response body of `GET /torii/members`.
+      required:
+      - members
+      properties:
+        members:
+          type: array
+          items:
+            $ref: "#/components/schemas/MemberInfo"
+          description: All members, sorted by name.
     MeshInsight:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
@@ -2885,6 +3028,17 @@ components:
             minimum: 0
           propertyNames:
             type: string
+        clockOffsetMs:
+          type: object
+          description: |-
+            How many milliseconds each node's clock is at least ahead of the responding node's, by name.
+            Negative if it is behind.
+          default: {}
+          additionalProperties:
+            type: integer
+            format: int64
+          propertyNames:
+            type: string
         commitLatencyMs:
           type:
           - integer
@@ -2910,6 +3064,16 @@ components:
             unreachable or cannot write.
           default: null
           minimum: 0
+    RemoveMemberResponse:
+      type: object
+      description: Response body of `DELETE /torii/members/{name}`.
+      properties:
+        warnings:
+          type: array
+          items:
+            type: string
+          description: Remaining risks and follow-up actions for the operator.
+          default: []
     RemovedRestrictions:
       type: object
       description: What a change removes from requests. Each line completes the words "the change".
@@ -3364,6 +3528,13 @@ components:
           description: >-
             Sync error reported by the zone, such as a full disk. Empty while the sync
             works.
+        nodes:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedNode"
+          description: >-
+            The nodes of the zone. Empty if it runs without `--raft`, or if its report is
+            not current.
         proxies:
           type: array
           items:
@@ -4771,7 +4942,10 @@ components:
         expires:
           type: string
           format: date-time
-          description: Expiration time.
+          description: Expiration time of the token as it was issued. Its successors expire later.
+        noRenewal:
+          type: boolean
+          description: Whether this is the token of a zone or proxy that its holder cannot renew.
         key:
           type:
           - integer
@@ -6852,7 +7026,8 @@ components:
                       - "null"
                       description: >-
                         Name of the Service, the DNS name or IP address of a Host, or the
-                        `kuma.io/service` tag of a mesh service. Required.
+                        `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                        `h2c://` for HTTP/2. Required.
                     namespace:
                       type:
                       - string
@@ -6934,8 +7109,8 @@ components:
                       - "null"
                       minimum: 0
                       description: >-
-                        Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                        body.
+                        Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                        sends no body.
                   description: Sends the request's body too.
                 timeout:
                   type:
@@ -8214,7 +8389,31 @@ components:
               - Keep
               - Reject
               - null
-              description: "What `%2F` and `%5C` in a path do: `Redirect` (the default), `Keep` or `Reject`."
+              description: "What `%2F` and `%5C` in a path do: `Keep` (the default of a Gateway), `Redirect` (that of a MeshGateway) or `Reject`."
+            mergeSlashes:
+              type:
+              - boolean
+              - "null"
+              description: "Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or with `escapedSlashes: Redirect`."
+            ambiguousPaths:
+              type:
+              - string
+              - "null"
+              enum:
+              - Reject
+              - Allow
+              - null
+              description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes."
+            upgrades:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: >-
+                The protocols that `Upgrade` may name, at most 32. Others get 403. Defaults to
+                `websocket`, and on a Gateway also `spdy/3.1`, `tcp`, `derp`,
+                `tailscale-control-protocol`, `proxmox-backup-protocol-v1` and `proxmox-backup-reader-protocol-v1`.
             headers:
               type:
               - object
@@ -8229,7 +8428,7 @@ components:
                   - Drop
                   - Allow
                   - null
-                  description: "What a name with an underscore does: `Reject` (the default), `Drop` or `Allow`."
+                  description: "What a name with an underscore does: `Allow` (the default of a Gateway), `Reject` (that of a MeshGateway) or `Drop`."
                 maxSize:
                   type:
                   - integer
@@ -10498,7 +10697,8 @@ components:
                                   - "null"
                                   description: >-
                                     Name of the Service, the DNS name or IP address of a Host, or the
-                                    `kuma.io/service` tag of a mesh service. Required.
+                                    `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                    `h2c://` for HTTP/2. Required.
                                 namespace:
                                   type:
                                   - string
@@ -10701,7 +10901,8 @@ components:
                                   - "null"
                                   description: >-
                                     Name of the Service, the DNS name or IP address of a Host, or the
-                                    `kuma.io/service` tag of a mesh service. Required.
+                                    `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                    `h2c://` for HTTP/2. Required.
                                 namespace:
                                   type:
                                   - string
@@ -10769,8 +10970,8 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: >-
-                                    Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                                    body.
+                                    Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                                    sends no body.
                               description: Sends the request's body too.
                           description: Asks a service whether to allow each request.
                         extensionRef:
@@ -10826,7 +11027,8 @@ components:
                           - "null"
                           description: >-
                             Name of the Service, the DNS name or IP address of a Host, or the
-                            `kuma.io/service` tag of a mesh service. Required.
+                            `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                            `h2c://` for HTTP/2. Required.
                         namespace:
                           type:
                           - string
@@ -10984,7 +11186,8 @@ components:
                                         - "null"
                                         description: >-
                                           Name of the Service, the DNS name or IP address of a Host, or the
-                                          `kuma.io/service` tag of a mesh service. Required.
+                                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                          `h2c://` for HTTP/2. Required.
                                       namespace:
                                         type:
                                         - string
@@ -11187,7 +11390,8 @@ components:
                                         - "null"
                                         description: >-
                                           Name of the Service, the DNS name or IP address of a Host, or the
-                                          `kuma.io/service` tag of a mesh service. Required.
+                                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                          `h2c://` for HTTP/2. Required.
                                       namespace:
                                         type:
                                         - string
@@ -11255,8 +11459,8 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: >-
-                                          Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                                          body.
+                                          Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                                          sends no body.
                                     description: Sends the request's body too.
                                 description: Asks a service whether to allow each request.
                               extensionRef:
@@ -12173,12 +12377,9 @@ components:
                     type: object
                     properties:
                       from:
-                        type:
-                        - array
-                        - "null"
-                        items:
-                          type: string
-                        description: The zones that accept the requests. Required.
+                        description: >-
+                          The list of zones that accept the requests, or `Any` in the only entry.
+                          Required.
                       to:
                         description: A list of zones, the preferred one first, or `Any`. Required.
                     description: Where the requests of some zones may go.
@@ -12548,7 +12749,8 @@ components:
                                   - "null"
                                   description: >-
                                     Name of the Service, the DNS name or IP address of a Host, or the
-                                    `kuma.io/service` tag of a mesh service. Required.
+                                    `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                    `h2c://` for HTTP/2. Required.
                                 namespace:
                                   type:
                                   - string
@@ -12751,7 +12953,8 @@ components:
                                   - "null"
                                   description: >-
                                     Name of the Service, the DNS name or IP address of a Host, or the
-                                    `kuma.io/service` tag of a mesh service. Required.
+                                    `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                    `h2c://` for HTTP/2. Required.
                                 namespace:
                                   type:
                                   - string
@@ -12819,8 +13022,8 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: >-
-                                    Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                                    body.
+                                    Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                                    sends no body.
                               description: Sends the request's body too.
                           description: Asks a service whether to allow each request.
                         extensionRef:
@@ -12876,7 +13079,8 @@ components:
                           - "null"
                           description: >-
                             Name of the Service, the DNS name or IP address of a Host, or the
-                            `kuma.io/service` tag of a mesh service. Required.
+                            `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                            `h2c://` for HTTP/2. Required.
                         namespace:
                           type:
                           - string
@@ -13034,7 +13238,8 @@ components:
                                         - "null"
                                         description: >-
                                           Name of the Service, the DNS name or IP address of a Host, or the
-                                          `kuma.io/service` tag of a mesh service. Required.
+                                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                          `h2c://` for HTTP/2. Required.
                                       namespace:
                                         type:
                                         - string
@@ -13237,7 +13442,8 @@ components:
                                         - "null"
                                         description: >-
                                           Name of the Service, the DNS name or IP address of a Host, or the
-                                          `kuma.io/service` tag of a mesh service. Required.
+                                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                          `h2c://` for HTTP/2. Required.
                                       namespace:
                                         type:
                                         - string
@@ -13305,8 +13511,8 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: >-
-                                          Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
-                                          body.
+                                          Maximum size in bytes. A larger request gets 413, as does any over 1 MiB. 0
+                                          sends no body.
                                     description: Sends the request's body too.
                                 description: "Asks a service whether to allow each request. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               extensionRef:
@@ -13352,7 +13558,7 @@ components:
                         - "null"
                         description: >-
                           Time from the request to the end of the response, including retries, such as
-                          `30s`. `0s` disables it. Defaults to that of a policy, or else 15s.
+                          `30s`. `0s` disables it. Defaults to that of a policy, or else to no limit.
                       backendRequest:
                         type:
                         - string
@@ -24174,8 +24380,8 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
-                              time to receive a request.
+                              Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a
+                              gateway's listener, the time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
@@ -24323,8 +24529,8 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
-                              time to receive a request.
+                              Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a
+                              gateway's listener, the time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
@@ -24446,8 +24652,8 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
-                              time to receive a request.
+                              Defaults to 15s in `to`, except on a Gateway, and is unlimited in `rules`. On a
+                              gateway's listener, the time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
@@ -27260,7 +27466,8 @@ components:
                           - "null"
                           description: >-
                             Name of the Service, the DNS name or IP address of a Host, or the
-                            `kuma.io/service` tag of a mesh service. Required.
+                            `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                            `h2c://` for HTTP/2. Required.
                         namespace:
                           type:
                           - string
@@ -27437,7 +27644,8 @@ components:
                           - "null"
                           description: >-
                             Name of the Service, the DNS name or IP address of a Host, or the
-                            `kuma.io/service` tag of a mesh service. Required.
+                            `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                            `h2c://` for HTTP/2. Required.
                         namespace:
                           type:
                           - string
@@ -27692,7 +27900,7 @@ components:
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                   description: >-
                     Time from the end of a request to the end of its response, including retries.
-                    `0s` disables it. Defaults to 15s.
+                    `0s` disables it. Defaults to 15s, and to no limit on a Gateway.
                 idleTimeout:
                   type:
                   - string
@@ -28771,7 +28979,8 @@ components:
                           - "null"
                           description: >-
                             Name of the Service, the DNS name or IP address of a Host, or the
-                            `kuma.io/service` tag of a mesh service. Required.
+                            `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                            `h2c://` for HTTP/2. Required.
                         namespace:
                           type:
                           - string

@@ -147,7 +147,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -193,7 +192,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -308,7 +306,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -354,7 +351,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -467,7 +463,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -512,7 +507,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -624,7 +618,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -669,7 +662,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -780,7 +772,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -846,7 +837,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -967,7 +957,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1012,7 +1001,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1123,7 +1111,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1189,7 +1176,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1309,7 +1295,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1375,7 +1360,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1495,7 +1479,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1561,7 +1544,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1681,7 +1663,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1747,7 +1728,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -1867,7 +1847,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -1933,7 +1912,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2053,7 +2031,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2119,7 +2096,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2277,7 +2253,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2343,7 +2318,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2463,7 +2437,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2529,7 +2502,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2670,7 +2642,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2736,7 +2707,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -2856,7 +2826,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -2922,7 +2891,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3154,7 +3122,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3220,7 +3187,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3416,7 +3382,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3482,7 +3447,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3602,7 +3566,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3668,7 +3631,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3790,7 +3752,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -3857,7 +3818,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -3978,7 +3938,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4044,7 +4003,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4164,7 +4122,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4230,7 +4187,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4350,7 +4306,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4416,7 +4371,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4574,7 +4528,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4640,7 +4593,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4760,7 +4712,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -4826,7 +4777,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -4946,7 +4896,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5012,7 +4961,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5133,7 +5081,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5178,7 +5125,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5289,7 +5235,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5355,7 +5300,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5475,7 +5419,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5541,7 +5484,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -5661,7 +5603,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -5727,7 +5668,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6018,7 +5958,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6064,7 +6003,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6285,7 +6223,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6352,7 +6289,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6830,7 +6766,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -6876,7 +6811,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -6991,7 +6925,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7037,7 +6970,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7152,7 +7084,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7198,7 +7129,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7312,7 +7242,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7379,7 +7308,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7502,7 +7430,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7569,7 +7496,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7692,7 +7618,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7759,7 +7684,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -7882,7 +7806,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -7949,7 +7872,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8073,7 +7995,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8119,7 +8040,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8233,7 +8153,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8300,7 +8219,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8454,7 +8372,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8521,7 +8438,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8644,7 +8560,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8711,7 +8626,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -8834,7 +8748,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -8901,7 +8814,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9024,7 +8936,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9091,7 +9002,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9214,7 +9124,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9281,7 +9190,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9405,7 +9313,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9451,7 +9358,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9565,7 +9471,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9632,7 +9537,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9755,7 +9659,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -9822,7 +9725,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -9945,7 +9847,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10012,7 +9913,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10135,7 +10035,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10202,7 +10101,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10325,7 +10223,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10392,7 +10289,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10515,7 +10411,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10582,7 +10477,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10705,7 +10599,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10772,7 +10665,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -10895,7 +10787,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -10962,7 +10853,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11085,7 +10975,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11152,7 +11041,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11275,7 +11163,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11342,7 +11229,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11465,7 +11351,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11532,7 +11417,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11655,7 +11539,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11722,7 +11605,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -11845,7 +11727,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -11912,7 +11793,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12036,7 +11916,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12082,7 +11961,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12197,7 +12075,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12243,7 +12120,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12358,7 +12234,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12404,7 +12279,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12518,7 +12392,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12585,7 +12458,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12770,7 +12642,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12816,7 +12687,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -12931,7 +12801,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -12977,7 +12846,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13092,7 +12960,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13138,7 +13005,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13253,7 +13119,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13299,7 +13164,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13414,7 +13278,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13460,7 +13323,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13575,7 +13437,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13621,7 +13482,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13735,7 +13595,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -13802,7 +13661,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -13996,7 +13854,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -14041,7 +13898,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15026,7 +14882,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15092,7 +14947,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15288,7 +15142,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15354,7 +15207,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15474,7 +15326,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15540,7 +15391,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15661,7 +15511,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15706,7 +15555,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -15855,7 +15703,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -15921,7 +15768,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16108,7 +15954,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16174,7 +16019,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16294,7 +16138,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16360,7 +16203,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16518,7 +16360,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16584,7 +16425,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -16704,7 +16544,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -16770,7 +16609,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -17667,6 +17505,184 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/members:
+    get:
+      tags:
+      - Cluster
+      summary: Lists the nodes.
+      operationId: listMembers
+      responses:
+        "200":
+          description: The members.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/MemberList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          description: The zone runs without `--raft`.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Cluster
+      summary: Issues a token with which a new node joins the cluster.
+      operationId: issueJoinToken
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/JoinTokenRequest
+        required: true
+      responses:
+        "200":
+          description: The token.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/JoinTokenResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          description: The name or address is taken.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/members/join:
+    post:
+      tags:
+      - Cluster
+      summary: Adds the calling node to the cluster, and returns its credentials.
+      operationId: joinCluster
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/JoinRequest
+        required: true
+      responses:
+        "200":
+          description: The contents of the node's directory.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/JoinResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - joinToken: []
+  "/torii/members/{name}":
+    delete:
+      tags:
+      - Cluster
+      summary: Removes a node from the cluster.
+      operationId: removeMember
+      parameters:
+      - name: name
+        in: path
+        description: Name of the node.
+        required: true
+        schema:
+          type: string
+      responses:
+        "200":
+          description: The node was removed.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/RemoveMemberResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The node is not a member.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "409":
+          description: The node cannot be removed now.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  "/torii/members/{name}/transfer-leader":
+    post:
+      tags:
+      - Cluster
+      summary: Makes a node the leader.
+      operationId: transferLeader
+      parameters:
+      - name: name
+        in: path
+        description: Name of the node.
+        required: true
+        schema:
+          type: string
+      responses:
+        "204":
+          description: The node is the leader.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The node is not a member.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "409":
+          description: The node cannot become the leader now.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/openapi.json:
     get:
       tags:
@@ -18016,6 +18032,34 @@ paths:
                 $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/recovery-failure:
+    put:
+      tags:
+      - Maintenance
+      summary: Records why `torii-kube` cannot save the control plane's state to its Secret.
+      description: Status shows the reason as a warning, until an empty string clears it.
+      operationId: putRecoveryFailure
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: string
+        required: true
+      responses:
+        "204":
+          description: The reason is stored.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/resources:
     put:
       tags:
@@ -18062,7 +18106,6 @@ paths:
         schema:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -18373,128 +18416,6 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
-  /torii/standby:
-    get:
-      tags:
-      - Failover
-      summary: Streams a snapshot from which a standby can take over this zone.
-      operationId: getStandbySnapshot
-      responses:
-        "200":
-          description: The snapshot.
-          content:
-            application/octet-stream: {}
-        "400":
-          $ref: "#/components/responses/BadRequest"
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-    put:
-      tags:
-      - Failover
-      summary: Records that a standby has persisted a snapshot.
-      operationId: recordStandbyRevision
-      parameters:
-      - name: revision
-        in: query
-        description: Revision of the snapshot.
-        required: true
-        schema:
-          type: integer
-          format: int64
-          minimum: 0
-      responses:
-        "204":
-          description: The revision is recorded.
-        "400":
-          $ref: "#/components/responses/BadRequest"
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
-    post:
-      tags:
-      - Failover
-      summary: >-
-        Shuts down this process so that a standby can take over, and streams a final
-        snapshot.
-      operationId: handOver
-      parameters:
-      - name: successor
-        in: query
-        description: Name of the standby.
-        required: true
-        schema:
-          type: string
-      responses:
-        "200":
-          description: The snapshot.
-          content:
-            application/octet-stream: {}
-        "400":
-          $ref: "#/components/responses/BadRequest"
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-        "504":
-          $ref: "#/components/responses/OutcomeUnknown"
-  /torii/standby/leader:
-    get:
-      tags:
-      - Failover
-      summary: Describes the process that runs this zone. The zone's peer asks every second.
-      operationId: getZoneLeader
-      parameters:
-      - name: following
-        in: query
-        description: Whether the caller is a standby that has saved a snapshot.
-        required: false
-        schema:
-          type: boolean
-      responses:
-        "200":
-          description: The leader.
-          content:
-            application/json:
-              schema:
-                $ref: "#/components/schemas/ZoneLeader"
-        "400":
-          $ref: "#/components/responses/BadRequest"
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "503":
-          $ref: "#/components/responses/Unavailable"
-  /torii/standby/local-state:
-    get:
-      tags:
-      - Failover
-      summary: Streams the zone's own Secrets and the other state that the snapshot leaves out.
-      operationId: getLocalState
-      responses:
-        "200":
-          description: The file `own.backup`.
-          content:
-            application/octet-stream: {}
-        "400":
-          $ref: "#/components/responses/BadRequest"
-        "401":
-          $ref: "#/components/responses/Unauthorized"
-        "403":
-          $ref: "#/components/responses/Forbidden"
-        "503":
-          $ref: "#/components/responses/Unavailable"
   /torii/status:
     get:
       tags:
@@ -18610,7 +18531,7 @@ paths:
     get:
       tags:
       - Tokens
-      summary: Lists the unexpired tokens that this control plane issued.
+      summary: Lists the unexpired and the renewable tokens that this control plane issued.
       operationId: listTokens
       parameters:
       - $ref: "#/components/parameters/consistency"
@@ -18983,7 +18904,6 @@ paths:
         schema:
           type: boolean
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -19296,7 +19216,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -19362,7 +19281,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -19581,7 +19499,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -19648,7 +19565,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -19792,7 +19708,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -19858,7 +19773,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20252,7 +20166,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -20318,7 +20231,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20719,7 +20631,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       requestBody:
@@ -20785,7 +20696,6 @@ paths:
       - $ref: "#/components/parameters/If-Match"
       - $ref: "#/components/parameters/If-None-Match"
       - $ref: "#/components/parameters/Idempotency-Key"
-      - $ref: "#/components/parameters/Prefer"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
       responses:
@@ -20883,45 +20793,6 @@ components:
           type: string
           description: Why the cluster does not run it, and the fix. Empty otherwise.
       additionalProperties: false
-    ZoneLeader:
-      type: object
-      description: "Response to `GET /torii/standby/leader`: what decides between two control planes of one zone."
-      properties:
-        zone:
-          type: string
-          description: Name of the zone.
-          default: ""
-        instance:
-          type: string
-          description: Identifies the process.
-          default: ""
-        hasPeer:
-          type: boolean
-          description: Whether it runs with `--peer`.
-          default: false
-        serving:
-          type: boolean
-          description: Whether it has configuration to serve.
-          default: false
-        connected:
-          type: boolean
-          description: Whether the global control plane has admitted it.
-          default: false
-        proxies:
-          type: integer
-          format: int64
-          description: Number of connected proxies.
-          default: 0
-          minimum: 0
-        resumedFrom:
-          type:
-          - integer
-          - "null"
-          format: int64
-          description: |-
-            Unix time in seconds of the last write before it started. Set only if it started from its own
-            store, until a standby follows it, or 15 seconds after it has reached the global control plane.
-          default: null
   responses:
     BadRequest:
       description: The request is invalid.
@@ -21024,13 +20895,6 @@ components:
       schema:
         type: string
         pattern: ^\*$
-    Prefer:
-      name: Prefer
-      in: header
-      description: With `wait=0`, a zone responds without waiting for the write to be replicated.
-      required: false
-      schema:
-        type: string
     Torii-Emergency:
       name: Torii-Emergency
       in: header
