@@ -17,6 +17,9 @@ const FAILED_REQUEST_THRESHOLD: u64 = 8;
 const FAILED_REPORT_THRESHOLD: u8 = 2;
 /// Failed requests older than this no longer prove that the next request would fail.
 const FAILED_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
+/// How long requests prove that an endpoint serves although it fails its checks. It may also have
+/// recovered and failed again between two reports.
+const SERVING_TTL: SignedDuration = SignedDuration::from_secs(30);
 
 /// Envoy's counters for one endpoint since its last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -155,13 +158,17 @@ impl EndpointHealth {
         let failed = counts.failed.max(connect_failures);
         self.in_flight = counts.in_flight;
         let serving = counts.sent > 0 || counts.succeeded > 0;
+        let is_recent = self
+            .last_activity()
+            .is_some_and(|at| now.duration_since(at) < SERVING_TTL);
         self.failing_checks = counts.extra.failed_health_check.then(|| FailingChecks {
             since: self.failing_checks.map_or(now, |previous| previous.since),
             // The requests in the first report may predate the failed check.
             serving: serving
-                || self
-                    .failing_checks
-                    .is_some_and(|previous| previous.serving && previous.since < start),
+                || is_recent
+                    && self
+                        .failing_checks
+                        .is_some_and(|previous| previous.serving && previous.since < start),
         });
         if serving {
             self.connect_failures = 0;

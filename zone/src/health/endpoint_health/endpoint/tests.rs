@@ -212,3 +212,19 @@ fn tcp_health_uses_failures_reported_by_agent() {
         );
     }
 }
+
+#[test]
+fn endpoint_that_served_between_two_failed_checks_becomes_unhealthy() {
+    let time = |report: i64| Timestamp::from_second(10 * report).unwrap();
+    let mut health = EndpointHealth::default();
+    for (report, sent) in (0..).zip([0, 5, 0, 0, 0]) {
+        let mut counts = Counts {
+            sent,
+            succeeded: sent,
+            ..Counts::default()
+        };
+        counts.extra.failed_health_check = true;
+        health.record(counts, time(report), time(report + 1));
+    }
+    assert_eq!(health.is_reachable(), Some(false));
+}
