@@ -176,3 +176,16 @@ def test_route_filters_answer_and_rewrite(site):
     robots = site.get("/robots.txt")
     assert (robots.status, robots.headers["content-type"], robots.body) == (200, content_type, b"User-agent: *")
     assert site.get("/users/7/orders?page=2").echo["path"] == "/orders/7?page=2"
+
+
+def test_pages_keep_the_headers_of_their_status(site, issuer):
+    site.serve(
+        *(site.route("api", "/api"), site.route("limited", "/limited"), limit(site.on_route("limited"), 1)),
+        policy("AuthenticationPolicy", "api", site.on_route("api"), jwt=issuer.policy()),
+        policy("ErrorPagePolicy", "pages", site.on_gateway(), pages=[{"statuses": [401, 429], "body": {"inline": "Sorry"}}]),
+    )
+    refused = site.get("/api", HTML)
+    assert (refused.body, refused.headers["www-authenticate"][:6], refused.headers["retry-after"]) == (b"Sorry", "Bearer", None)
+    wait_until(lambda: site.status("/limited") == 429)
+    limited = site.get("/limited", HTML)
+    assert limited.body == b"Sorry" and int(limited.headers["retry-after"]) > 0

@@ -51,13 +51,18 @@ pub(super) fn unconditional(action: OnMatch) -> Any {
 
 /// Runs `filters` in order for every request.
 pub(super) fn always_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> Any {
+    unconditional(execute_all(filters))
+}
+
+/// Returns the action that runs `filters` in order. Only the last may wait for a service.
+pub(super) fn execute_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> OnMatch {
     let execute = ExecuteFilterAction {
         filter_chain: Some(FilterChainConfiguration {
             typed_config: filters,
         }),
         ..ExecuteFilterAction::default()
     };
-    unconditional(action(&execute))
+    action(&execute)
 }
 
 /// Runs `filter` for the requests that are not `exempt`.

@@ -14,6 +14,8 @@ use torii_proto::envoy::extensions::filters::http::cors::v3::{Cors, CorsPolicy};
 use torii_proto::envoy::extensions::filters::http::custom_response::v3::CustomResponse;
 use torii_proto::envoy::extensions::filters::http::fault::v3::fault_abort::ErrorType;
 use torii_proto::envoy::extensions::filters::http::fault::v3::{FaultAbort, HttpFault};
+use torii_proto::envoy::extensions::filters::http::header_to_metadata::v3::Config as HeaderToMetadata;
+use torii_proto::envoy::extensions::filters::http::header_to_metadata::v3::config::{KeyValuePair, Rule as HeaderRule};
 use torii_proto::envoy::extensions::filters::http::stateful_session::v3::stateful_session_per_route::Override;
 use torii_proto::envoy::extensions::filters::http::stateful_session::v3::{StatefulSession, StatefulSessionPerRoute};
 use torii_proto::envoy::extensions::http::custom_response::local_response_policy::v3::LocalResponsePolicy;
@@ -37,9 +39,24 @@ use crate::{header, route_match, wire};
 const MAINTENANCE_STATUS: u16 = 503;
 const MAINTENANCE_BODY: &str = "The service is temporarily unavailable.\n";
 
+/// The headers that a page keeps, each with the statuses that rely on it.
+const KEPT_HEADERS: [(&str, &[u16]); 9] = [
+    ("www-authenticate", &[400, 401, 403]),
+    ("allow", &[405]),
+    ("proxy-authenticate", &[407]),
+    ("accept-encoding", &[415]),
+    ("content-range", &[416]),
+    ("retry-after", &[413, 429, 503]),
+    ("x-ratelimit-limit", &[429]),
+    ("x-ratelimit-remaining", &[429]),
+    ("x-ratelimit-reset", &[429]),
+];
+/// The dynamic metadata that holds them, because a page cannot read the response that it replaces.
+const KEPT_NAMESPACE: &str = "torii.kept";
+
 /// In a composite, because Envoy's own per-route form adds a route's pages to those of its host.
 pub(super) const ERROR_PAGES: SlotFilter = composite::filter("error-pages", false, |policies| {
-    Some(composite::always(&error_pages(
+    Some(composite::unconditional(error_pages(
         policies.error_pages.as_ref()?,
     )))
 });
@@ -135,8 +152,8 @@ fn compression(settings: &Compression, encoding: Encoding, is_preferred: bool) -
     }
 }
 
-/// A page replaces all headers of the response, so only the clients that ask for its type get it.
-pub(super) fn error_pages(policy: &ErrorPages) -> CustomResponse {
+/// A page replaces most headers of the response, so only the clients that ask for its type get it.
+pub(super) fn error_pages(policy: &ErrorPages) -> OnMatch {
     let retry_after = policy
         .maintenance
         .as_ref()
@@ -151,12 +168,12 @@ pub(super) fn error_pages(policy: &ErrorPages) -> CustomResponse {
         for page in pages {
             cases.push((
                 [in_maintenance(), vec![accepts(page)]].concat(),
-                respond(&page.content_type, &page.body, retry_after),
+                respond(&page.content_type, &page.body, retry_after, &[]),
             ));
         }
         cases.push((
             in_maintenance(),
-            respond("text/plain", MAINTENANCE_BODY, retry_after),
+            respond("text/plain", MAINTENANCE_BODY, retry_after, &[]),
         ));
     }
     for page in &policy.pages {
@@ -169,14 +186,51 @@ pub(super) fn error_pages(policy: &ErrorPages) -> CustomResponse {
             .chain((!page.replaces_backends).then(is_from_gateway));
         cases.push((
             conditions.collect(),
-            respond(&page.content_type, &page.body, None),
+            respond(&page.content_type, &page.body, None, &page.statuses),
         ));
     }
     let cases = cases
         .into_iter()
         .map(|(conditions, page)| (composite::join(MatchType::AndMatcher, conditions), page));
-    CustomResponse {
+    let pages = CustomResponse {
         custom_response_matcher: Some(composite::first_match(cases)),
+    };
+    let statuses: Vec<u16> = policy
+        .pages
+        .iter()
+        .flat_map(|page| &page.statuses)
+        .copied()
+        .collect();
+    let saved = HeaderToMetadata {
+        response_rules: kept_headers(&statuses).map(save_header).collect(),
+        ..HeaderToMetadata::default()
+    };
+    if saved.response_rules.is_empty() {
+        return composite::execute(&pages);
+    }
+    // A response passes the filters in reverse order.
+    composite::execute_all(vec![
+        wire::extension("pages", &pages),
+        wire::extension("headers", &saved),
+    ])
+}
+
+fn kept_headers(statuses: &[u16]) -> impl Iterator<Item = &'static str> {
+    KEPT_HEADERS
+        .into_iter()
+        .filter(move |(_, users)| users.iter().any(|status| statuses.contains(status)))
+        .map(|(name, _)| name)
+}
+
+fn save_header(name: &str) -> HeaderRule {
+    HeaderRule {
+        header: name.to_owned(),
+        on_header_present: Some(KeyValuePair {
+            metadata_namespace: KEPT_NAMESPACE.to_owned(),
+            key: name.to_owned(),
+            ..KeyValuePair::default()
+        }),
+        ..HeaderRule::default()
     }
 }
 
@@ -204,7 +258,8 @@ fn accepts(page: &ErrorPage) -> Predicate {
     composite::request_header("accept", MatchPattern::Contains(media_type.to_owned()))
 }
 
-fn respond(content_type: &str, body: &str, retry_after: Option<u64>) -> OnMatch {
+/// Builds a page that keeps the headers of `statuses`.
+fn respond(content_type: &str, body: &str, retry_after: Option<u64>, statuses: &[u16]) -> OnMatch {
     let set = |name, value: &str| {
         header::option(
             name,
@@ -213,11 +268,17 @@ fn respond(content_type: &str, body: &str, retry_after: Option<u64>) -> OnMatch 
         )
     };
     let retry_after = retry_after.map(|seconds| set("retry-after", &seconds.to_string()));
+    // Envoy leaves out a header whose value is empty.
+    let kept = kept_headers(statuses).map(|name| {
+        let value = format!("%DYNAMIC_METADATA({KEPT_NAMESPACE}:{name})%");
+        header::option(name, &value, HeaderAppendAction::OverwriteIfExistsOrAdd)
+    });
     composite::action(&LocalResponsePolicy {
         body: wire::inline(body).filter(|_| !body.is_empty()),
         response_headers_to_add: [set("content-type", content_type)]
             .into_iter()
             .chain(retry_after)
+            .chain(kept)
             .collect(),
         // The counters tell a backend's error from the gateway's by the details.
         response_code_details_action: Some(ResponseCodeDetailsAction::PreserveResponseCodeDetails(

@@ -78,7 +78,7 @@ impl LargeValue {
     fn action(&self) -> OnMatch {
         match self {
             Self::Credentials(policy) => authentication::check(policy),
-            Self::Pages(policy) => composite::execute(&responses::error_pages(policy)),
+            Self::Pages(policy) => responses::error_pages(policy),
         }
     }
 }
