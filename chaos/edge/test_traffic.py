@@ -189,3 +189,22 @@ def test_pages_keep_the_headers_of_their_status(site, issuer):
     wait_until(lambda: site.status("/limited") == 429)
     limited = site.get("/limited", HTML)
     assert limited.body == b"Sorry" and int(limited.headers["retry-after"]) > 0
+
+
+def test_sessions_outlast_the_start_and_end_of_a_split(site):
+    def serve(*services):
+        site.serve(site.route("app", services=services), policy("SessionPersistencePolicy", "sticky", site.on_gateway()))
+
+    def port_of(jar):
+        response = site.get("/", {"cookie": "; ".join(f"{name}={value}" for name, value in jar.items())})
+        jar.update(line.split(";")[0].split("=", 1) for line in response.headers.get_all("set-cookie", []))
+        return response.echo["port"]
+
+    clients = []
+    for services in (["green"], ["app", "green"], ["green"]):
+        serve(*services)
+        # In another order than at first, which round robin would repeat.
+        for port, jar in sorted(clients, key=lambda client: client[0]):
+            assert port_of(jar) == port or port not in SERVICES["green"]
+        clients += [(port_of(jar), jar) for jar in [{} for _ in range(30)]]
+    assert len({port for port, _ in clients}) == 3

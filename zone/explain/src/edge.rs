@@ -201,6 +201,10 @@ impl<'a> PolicyNode<'a> {
             Self::Maintenance(_, own) => {
                 format!("maintenance, except for {}", list(&own.except, ", "))
             }
+            Self::Session(session) if !session.endpoint_cookies.is_empty() => format!(
+                "keeps a client with one backend, and with one endpoint by the cookie {}",
+                session.endpoint_cookies.join(" or ")
+            ),
             Self::Session(own) => format!(
                 "keeps a client with one endpoint by the cookie {}",
                 own.cookie

@@ -340,8 +340,11 @@ pub enum Encoding {
 pub struct SessionPersistence {
     /// The policy.
     pub source: Source,
-    /// Name of the cookie with the endpoint.
+    /// Name of the cookie with the endpoint. In a split, it starts that of the cookie with the backend.
     pub cookie: String,
+    /// For each backend of a split, the name of the cookie with its endpoint. Empty without a split.
+    #[serde(skip_serializing_if = "is_default")]
+    pub endpoint_cookies: Vec<String>,
     /// `None` ends the session with the browser.
     #[serde(skip_serializing_if = "is_default")]
     pub lifetime: Option<Duration>,

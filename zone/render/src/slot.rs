@@ -37,7 +37,7 @@ use crate::wire::view::{self, Node};
 pub use access::agent_cluster;
 pub use authentication::login_secrets;
 pub use closed::close_protected_routes;
-pub(crate) use responses::backend_cookie;
+pub(crate) use responses::{backend_cookie, set_endpoint_cookie};
 pub(crate) use shared::SharedValues;
 pub use torii_ir::name::LOGIN_SECRET_PREFIX;
 

@@ -238,23 +238,33 @@ fn apply(
             cors::edit_response(rules, &mut rule.response);
         }
         if let Some(mut session) = combination.session.clone() {
-            // Two services with one cookie would overwrite each other's session.
-            let clusters = forward
-                .backends
-                .iter()
-                .fold(Sha256::new(), |hash, backend| {
-                    hash.chain_update(backend.target.cluster())
-                });
-            session.cookie.push('-');
-            for byte in &clusters.finalize()[..4] {
-                // Writing to a string cannot fail.
-                let _ = write!(session.cookie, "{byte:02x}");
+            if forward.backends.len() > 1 {
+                for backend in forward.backends.chunks(1) {
+                    session
+                        .endpoint_cookies
+                        .push(cookie_name(&session.cookie, backend));
+                }
             }
+            session.cookie = cookie_name(&session.cookie, &forward.backends);
             session.is_secure |= secure;
             Arc::make_mut(&mut rule.policies).session_persistence = Some(session);
         }
     }
     Arc::new(rule)
+}
+
+/// Names the cookie of some backends. Two services with one cookie would overwrite each other's session.
+fn cookie_name(prefix: &str, backends: &[ir::Backend]) -> String {
+    let mut hash = Sha256::new();
+    for backend in backends {
+        hash.update(backend.target.cluster());
+    }
+    let mut name = format!("{prefix}-");
+    for byte in &hash.finalize()[..4] {
+        // Writing to a string cannot fail.
+        let _ = write!(name, "{byte:02x}");
+    }
+    name
 }
 
 impl Fault {

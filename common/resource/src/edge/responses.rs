@@ -259,7 +259,7 @@ pub struct SessionPersistencePolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// The start of the cookie's name. A hash of the rule's backends follows. Defaults to `torii-session`.
+    /// The start of the cookie's name. A hash of the backend follows. Defaults to `torii-session`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session_name: Option<String>,
     /// How long a session lasts. By default, until the browser is closed.

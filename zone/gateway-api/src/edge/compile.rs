@@ -296,6 +296,7 @@ impl<'b> PolicyReader<'_, 'b> {
                     cookie: spec
                         .session_name
                         .unwrap_or_else(|| "torii-session".to_owned()),
+                    endpoint_cookies: Vec::new(),
                     lifetime: spec.absolute_timeout.map(duration),
                     same_site: match spec.same_site.unwrap_or_default() {
                         spec::SameSite::Lax => "Lax",

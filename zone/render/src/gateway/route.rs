@@ -212,7 +212,8 @@ pub(crate) fn set_match(
 }
 
 /// Makes each weighted backend of a rule with sessions set a cookie. Returns a route for each, which
-/// takes the requests that have its cookie.
+/// takes the requests that have its cookie, and then one for each that takes the clients whose session
+/// with it began under another split.
 fn pin_backends(rule: &ir::Rule, message: &mut Route) -> Vec<(Route, CookieMatcher)> {
     let (Some(session), Action::Forward(forward)) =
         (&rule.policies.session_persistence, &rule.action)
@@ -223,19 +224,25 @@ fn pin_backends(rule: &ir::Rule, message: &mut Route) -> Vec<(Route, CookieMatch
     let Some(clusters) = weighted_clusters(message).filter(|clusters| clusters.len() > 1) else {
         return Vec::new();
     };
-    let pinned = clusters
-        .iter_mut()
-        .zip(&forward.backends)
-        .map(|(cluster, backend)| {
-            let mut pinned = original.clone();
-            if let Some(only) = weighted_clusters(&mut pinned) {
-                *only = vec![cluster.clone()];
-            }
-            let (set_cookie, has_cookie) = slot::backend_cookie(session, backend);
-            cluster.response_headers_to_add.push(set_cookie);
-            (pinned, has_cookie)
-        });
-    pinned.collect()
+    let route_to = |cluster: &ClusterWeight| {
+        let mut route = original.clone();
+        if let Some(only) = weighted_clusters(&mut route) {
+            *only = vec![cluster.clone()];
+        }
+        route
+    };
+    let mut pinned = Vec::new();
+    let mut resumed = Vec::new();
+    let backends = forward.backends.iter().zip(&session.endpoint_cookies);
+    for (cluster, (backend, cookie)) in clusters.iter_mut().zip(backends) {
+        let has_session = slot::set_endpoint_cookie(session, cookie, cluster);
+        let (set_cookie, has_cookie) = slot::backend_cookie(session, backend);
+        pinned.push((route_to(cluster), has_cookie));
+        cluster.response_headers_to_add.push(set_cookie);
+        resumed.push((route_to(cluster), has_session));
+    }
+    pinned.extend(resumed);
+    pinned
 }
 
 fn weighted_clusters(route: &mut Route) -> Option<&mut Vec<ClusterWeight>> {

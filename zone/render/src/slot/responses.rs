@@ -5,6 +5,7 @@ use torii_ir::{self as ir, ValueMatch, format};
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::route::v3::CookieMatcher;
+use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::extensions::compression::brotli::compressor::v3::Brotli;
 use torii_proto::envoy::extensions::compression::gzip::compressor::v3::Gzip;
 use torii_proto::envoy::extensions::compression::zstd::compressor::v3::Zstd;
@@ -32,7 +33,7 @@ use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::Predica
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::MatchType;
 use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use super::{SlotFilter, composite};
+use super::{FILTER_PREFIX, SlotFilter, composite};
 use crate::resource::XdsResourceVersion;
 use crate::{header, route_match, wire};
 
@@ -106,7 +107,10 @@ pub(super) const SESSION: SlotFilter = SlotFilter {
     name: "session",
     restricts: false,
     idle: || wire::any(&StatefulSession::default()),
-    config: |policies| Some(wire::any(&session(policies.session_persistence.as_ref()?))),
+    config: |policies| {
+        let settings = policies.session_persistence.as_ref()?;
+        Some(wire::any(&session(settings, &settings.cookie)))
+    },
     off: |_| None,
 };
 
@@ -308,14 +312,14 @@ fn cors(rules: &ir::CorsRules) -> CorsPolicy {
 }
 
 /// Not strict, so that a client whose endpoint is gone gets another.
-fn session(session: &SessionPersistence) -> StatefulSessionPerRoute {
+fn session(session: &SessionPersistence, cookie_name: &str) -> StatefulSessionPerRoute {
     let attribute = |name: &str, value: &str| CookieAttribute {
         name: name.to_owned(),
         value: value.to_owned(),
     };
     let secure = session.is_secure.then(|| attribute("Secure", ""));
     let cookie = Cookie {
-        name: session.cookie.clone(),
+        name: cookie_name.to_owned(),
         ttl: session.lifetime.map(wire::duration),
         path: "/".to_owned(),
         attributes: [attribute("SameSite", session.same_site)]
@@ -335,6 +339,24 @@ fn session(session: &SessionPersistence) -> StatefulSessionPerRoute {
             session_state: Some(state),
             ..StatefulSession::default()
         })),
+    }
+}
+
+/// Makes one backend of a split keep its endpoint in the cookie `name`. Returns the match for the
+/// requests that have this cookie.
+pub(crate) fn set_endpoint_cookie(
+    settings: &SessionPersistence,
+    name: &str,
+    cluster: &mut ClusterWeight,
+) -> CookieMatcher {
+    cluster.typed_per_filter_config.insert(
+        format!("{FILTER_PREFIX}{}", SESSION.name),
+        wire::any(&session(settings, name)),
+    );
+    CookieMatcher {
+        name: name.to_owned(),
+        string_match: route_match::string_matcher(&ValueMatch::Regex(".+".to_owned())),
+        invert_match: false,
     }
 }
 
