@@ -208,3 +208,21 @@ def test_sessions_outlast_the_start_and_end_of_a_split(site):
             assert port_of(jar) == port or port not in SERVICES["green"]
         clients += [(port_of(jar), jar) for jar in [{} for _ in range(30)]]
     assert len({port for port, _ in clients}) == 3
+
+
+def test_limit_counts_each_client_and_warns_of_missing_key(site, issuer):
+    claim = "https://example.com/tenant"
+    site.serve(
+        *(site.route("api", "/api"), site.route("app")),
+        policy("AuthenticationPolicy", "api", site.on_route("api"), jwt=issuer.policy()),
+        policy("ClientTrafficPolicy", "balancer", site.on_gateway(), clientAddress={"trustedSources": ["127.0.0.2"]}),
+        limit(site.on_route("api"), 1, key=[{"claim": [claim]}]),
+        limit(site.on_route("app"), 1, key=[{"header": "X-Real-IP"}]),
+    )
+    for address in ("::ffff:192.0.2.1", "::ffff:192.0.2.2"):
+        assert site.status("/", {"x-forwarded-for": address}, source="127.0.0.2") == 200
+        wait_until(lambda: site.status("/", {"x-forwarded-for": address[7:]}, source="127.0.0.2") == 429)
+    for tenant in (123456781, 123456782, True, ["a"], ["b"], "a", None):
+        assert site.status("/api", issuer.bearer(**{claim: tenant})) == 200
+        wait_until(lambda: site.status("/api", issuer.bearer(**{claim: tenant})) == 429)
+    wait_until(lambda: "RateLimitKeyMissing" in site.deployment.run("status", "-o", "json").stdout)

@@ -192,6 +192,12 @@ pub struct SharedRateLimit {
 impl SharedRateLimit {
     /// The key of a descriptor's first entry, whose value is [`Self::descriptor`].
     pub const DESCRIPTOR_KEY: &str = "limit";
+    /// The key of the entry with the number of parts that a complete key has.
+    pub const PARTS_KEY: &str = "parts";
+    /// The key that Envoy gives the entry with the client's address.
+    pub const ADDRESS_KEY: &str = "remote_address";
+    /// Starts the key of an entry that has all claims as JSON. The JSON pointer of one claim follows.
+    pub const CLAIM_PREFIX: &str = "claim";
 
     /// Returns what the rate limit service needs to know: `REQUESTS MILLISECONDS MODE POLICY`.
     pub fn descriptor(&self) -> String {

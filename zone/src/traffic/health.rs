@@ -1,7 +1,7 @@
 //! Gives the engine the problems that traffic counters show, and those of missing counters and
 //! of the clocks of proxies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +24,8 @@ use crate::proxies::admin_stream::CLOCK_INTERVAL;
 
 /// Time for which status shows that a proxy got no answer about a rate limit.
 const UNANSWERED_SECONDS: u64 = 30;
+/// Time for which status shows that a request lacked the key of a rate limit.
+const MISSING_KEY_SECONDS: u64 = 300;
 /// Time for which status shows that a proxy sheds load. It spans two reports of an idle agent.
 const OVERLOADED_SECONDS: u64 = 8;
 
@@ -40,6 +42,10 @@ struct State {
     missing_counters: Vec<Problem>,
     /// When each proxy last said that it got no answer about a rate limit.
     unanswered: BTreeMap<ProxyId, u64>,
+    /// The names of the policies for which each proxy has reported a missing key in this second.
+    reported_missing_keys: BTreeMap<ProxyId, BTreeSet<String>>,
+    /// When a request last lacked the key of each RateLimitPolicy.
+    missing_keys: BTreeMap<ResourceKey, u64>,
     /// When each proxy last said that it sheds load.
     overloaded: BTreeMap<ProxyId, u64>,
     /// The proxies whose clocks are off, and when that was measured.
@@ -58,6 +64,16 @@ impl TrafficHealth {
             proxy: proxy.to_string(),
             ..problem(code.clone(), &proxy.key(), severity, "", reason)
         }));
+        let reason = "recent requests lacked this key, and so shared one counter. Use a header or claim that all clients send. torii_gateway_rate_limit_missing_key_total has their number";
+        for policy in state.missing_keys.keys() {
+            problems.push(problem(
+                ProblemCode::RateLimitKeyMissing,
+                policy,
+                Severity::Warning,
+                "spec.key",
+                reason,
+            ));
+        }
         let reason = "the gateway is at its memory limit, and refuses requests and connections. Raise the limit, add replicas, or remove configuration";
         problems.extend(state.overloaded.keys().map(|proxy| Problem {
             proxy: proxy.to_string(),
@@ -105,6 +121,7 @@ impl TrafficHealth {
         let state = &mut *self.lock();
         for change in changes.iter().filter(|change| changes_spec(change)) {
             state.failures.record_change(state.now, &change.key);
+            state.missing_keys.remove(&change.key);
         }
     }
 
@@ -116,6 +133,31 @@ impl TrafficHealth {
     pub(super) fn record_unanswered(&self, proxy: &ProxyId) {
         let state = &mut *self.lock();
         state.unanswered.insert(proxy.clone(), state.now);
+    }
+
+    pub(super) fn record_missing_keys(&self, proxy: &ProxyId, policies: BTreeSet<String>) {
+        let state = &mut *self.lock();
+        state
+            .reported_missing_keys
+            .entry(proxy.clone())
+            .or_default()
+            .extend(policies);
+    }
+
+    /// Accepts the reports about the policies that a proxy has. It could name those of another team.
+    async fn confirm_missing_keys(&self, engine: &EngineHandle) {
+        let reported = std::mem::take(&mut self.lock().reported_missing_keys);
+        for (proxy, names) in reported {
+            let Some((_, Some(gateway))) = engine.gateway(proxy).await else {
+                continue;
+            };
+            let state = &mut *self.lock();
+            for policy in gateway.agent_users.iter().map(|source| &source.resource) {
+                if policy.kind == "RateLimitPolicy" && names.contains(&*policy.name) {
+                    state.missing_keys.insert(policy.key(), state.now);
+                }
+            }
+        }
     }
 
     pub(super) fn record_overload(&self, proxy: &ProxyId) {
@@ -142,6 +184,7 @@ impl TrafficHealth {
             seconds.tick().await;
             // Reports wait for a busy engine, so that time must not count against the proxies.
             engine.query(|_| ()).await;
+            self.confirm_missing_keys(&engine).await;
             let status = engine.status().borrow().clone();
             let uncounted = uncounted_gateways(&engine, &status, &snapshots).await;
             self.finish_second(uncounted, |proxy| {
@@ -165,6 +208,9 @@ impl TrafficHealth {
         state
             .unanswered
             .retain(|_, second| state.now - *second < UNANSWERED_SECONDS);
+        state
+            .missing_keys
+            .retain(|_, second| state.now - *second < MISSING_KEY_SECONDS);
         state
             .overloaded
             .retain(|_, second| state.now - *second < OVERLOADED_SECONDS);

@@ -25,6 +25,11 @@ const RATE_LIMIT_REQUESTS: Description = Description::new(
     Type::Counter,
     "Requests that a RateLimitPolicy checked, by mesh, gateway, policy and result (allowed, limited, shadowed).",
 );
+const RATE_LIMIT_MISSING_KEY: Description = Description::new(
+    "torii_gateway_rate_limit_missing_key_total",
+    Type::Counter,
+    "Requests that lacked a part of the key of a RateLimitPolicy and so shared a counter, by mesh, gateway and policy.",
+);
 const RATE_LIMIT_UNANSWERED: Description = Description::new(
     "torii_gateway_rate_limit_unanswered_total",
     Type::Counter,
@@ -36,6 +41,7 @@ pub(crate) const DESCRIPTIONS: &[Description] = &[
     REQUESTS,
     DURATION,
     RATE_LIMIT_REQUESTS,
+    RATE_LIMIT_MISSING_KEY,
     RATE_LIMIT_UNANSWERED,
 ];
 
@@ -77,13 +83,14 @@ impl TrafficCounters {
                 ("gateway", &gateway.name),
             ]);
             let policies = limits.policies.iter();
-            let totals =
-                Vec::from_iter(policies.map(|(name, policy)| (name.clone(), policy.totals)));
+            let totals: Vec<_> = policies
+                .map(|(name, policy)| (name.clone(), policy.totals, policy.missing_keys))
+                .collect();
             (labels, totals, limits.unanswered)
         }));
         writeln!(text, "{RATE_LIMIT_REQUESTS}")?;
         for (labels, policies, _) in &gateways {
-            for (policy, totals) in policies {
+            for (policy, totals, _) in policies {
                 for (result, count) in [
                     ("allowed", totals.allowed),
                     ("limited", totals.limited),
@@ -96,6 +103,17 @@ impl TrafficCounters {
                         RATE_LIMIT_REQUESTS.name
                     )?;
                 }
+            }
+        }
+        writeln!(text, "{RATE_LIMIT_MISSING_KEY}")?;
+        for (labels, policies, _) in &gateways {
+            for (policy, _, count) in policies {
+                let label = format_labels(&[("policy", policy)]);
+                writeln!(
+                    text,
+                    "{}{{{labels},{label}}} {count}",
+                    RATE_LIMIT_MISSING_KEY.name
+                )?;
             }
         }
         writeln!(text, "{RATE_LIMIT_UNANSWERED}")?;

@@ -1,5 +1,6 @@
 //! The gRPC service on which the agents of gateways ask whether requests are within their rate limits.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
@@ -71,7 +72,7 @@ impl ProxyRateLimitService {
                 if batch.unanswered > 0 {
                     self.admission.engine.traffic_health.record_unanswered(&id);
                 }
-                answers = self.answer(gateway.borrow().as_ref(), &batch);
+                answers = self.answer(&id, gateway.borrow().as_ref(), &batch);
             }
             Ok(())
         };
@@ -98,7 +99,12 @@ impl ProxyRateLimitService {
         std::future::pending().await
     }
 
-    fn answer(&self, gateway: Option<&CountedGateway>, batch: &RateLimitBatch) -> RateLimitAnswers {
+    fn answer(
+        &self,
+        proxy: &ProxyId,
+        gateway: Option<&CountedGateway>,
+        batch: &RateLimitBatch,
+    ) -> RateLimitAnswers {
         let Some(gateway) = gateway else {
             let responses = vec![Vec::new(); batch.requests.len()];
             return RateLimitAnswers { responses };
@@ -107,6 +113,7 @@ impl ProxyRateLimitService {
         let now = Instant::now();
         let counters = table.of(gateway, now);
         counters.unanswered = counters.unanswered.saturating_add(batch.unanswered);
+        let mut without_key = BTreeSet::new();
         let mut check = |request: &LimitedRequest| {
             let limits = request.limits.iter().map(|limit| {
                 let client = limit.client.as_slice().try_into().ok()?;
@@ -114,14 +121,27 @@ impl ProxyRateLimitService {
             });
             let limits: Vec<_> = limits.collect::<Option<_>>()?;
             let statuses = counters.check(&limits, now)?;
+            for ((limit, _), sent) in limits.iter().zip(&request.limits) {
+                if sent.lacks_key {
+                    counters.policies.get_mut(limit.policy)?.missing_keys += 1;
+                    without_key.insert(limit.policy.to_owned());
+                }
+            }
             let limits = limits.iter().map(|(limit, _)| limit);
             Some(response(limits.zip(statuses)).encode_to_vec())
         };
         let requests = batch.requests.iter();
-        let responses = requests.map(|request| check(request).unwrap_or_default());
-        RateLimitAnswers {
-            responses: responses.collect(),
+        let responses = requests
+            .map(|request| check(request).unwrap_or_default())
+            .collect();
+        drop(table);
+        if !without_key.is_empty() {
+            self.admission
+                .engine
+                .traffic_health
+                .record_missing_keys(proxy, without_key);
         }
+        RateLimitAnswers { responses }
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct GatewayLimits {
 #[derive(Debug)]
 pub(super) struct PolicyCounters {
     pub(super) totals: Totals,
+    /// Requests that lacked a part of their key.
+    pub(super) missing_keys: u64,
     /// That of the latest request, so that a changed policy applies to the open windows.
     interval: Duration,
     windows: HashMap<ClientKey, Window>,
@@ -147,6 +149,7 @@ impl GatewayLimits {
         if !self.policies.contains_key(limit.policy) && self.policies.len() < MAX_POLICIES {
             let policy = PolicyCounters {
                 totals: Totals::default(),
+                missing_keys: 0,
                 interval: limit.interval,
                 windows: HashMap::new(),
                 order: VecDeque::new(),

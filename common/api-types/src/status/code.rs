@@ -126,6 +126,8 @@ problem_codes! {
         RequestsFailing,
         /// Envoy's overload manager refuses the requests of a gateway.
         ProxyOverloaded,
+        /// Requests lack the key of a RateLimitPolicy, and so share a counter.
+        RateLimitKeyMissing,
     }
     Proxy {
         /// Envoy rejected a part of its configuration.

@@ -45,7 +45,7 @@ pub struct LimitKey {
     /// Name of a request header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
-    /// The path of a string claim of the verified token.
+    /// The path of a claim of the verified token, which may have any type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<Vec<String>>,
     /// The client of the API key, or the user of basic authentication.

@@ -4,18 +4,21 @@
 //! the zone responds again, they fail at once, and Envoy applies the policy's `onError`.
 
 use std::convert::Infallible;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use prost::Message as _;
+use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
+use torii_ir::edge::SharedRateLimit;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
 use torii_proto::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
@@ -122,10 +125,55 @@ impl RateLimitForwarder {
 fn limit(descriptor: RateLimitDescriptor) -> RequestLimit {
     let mut entries = descriptor.entries.into_iter();
     let descriptor = entries.next().unwrap_or_default().value;
-    let values = entries.as_slice().iter();
-    let values = values.flat_map(|entry| [entry.key.as_bytes(), entry.value.as_bytes()]);
+    let mut expected = 0;
+    let mut parts = Vec::new();
+    for entry in entries {
+        if entry.key == SharedRateLimit::PARTS_KEY {
+            expected = entry.value.parse::<usize>().unwrap_or_default();
+        } else if let Some(value) = client_value(&entry.key, entry.value)
+            && !value.is_empty()
+        {
+            parts.push([entry.key, value]);
+        }
+    }
+    let values = parts.iter().flatten().map(String::as_bytes);
     let client = super::digest(blake3::Hasher::new(), values).as_bytes()[..16].to_vec();
-    RequestLimit { descriptor, client }
+    RequestLimit {
+        descriptor,
+        client,
+        lacks_key: parts.len() < expected,
+    }
+}
+
+/// Returns what an entry says about the client, in the same form for all requests of that client.
+fn client_value(key: &str, value: String) -> Option<String> {
+    if key == SharedRateLimit::ADDRESS_KEY {
+        return Some(client_network(value.parse().ok()?).to_string());
+    }
+    let Some(pointer) = key.strip_prefix(SharedRateLimit::CLAIM_PREFIX) else {
+        return Some(value);
+    };
+    let mut claims: Value = serde_json::from_str(&value).ok()?;
+    match claims.pointer_mut(pointer)?.take() {
+        Value::Null => None,
+        Value::String(text) => Some(text),
+        mut other => {
+            other.sort_all_objects();
+            Some(other.to_string())
+        }
+    }
+}
+
+/// Returns an IPv4 address, or the /64 of an IPv6 address.
+fn client_network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.into(),
+        IpAddr::V6(address) => match address.segments() {
+            // A translator puts all IPv4 clients into one network (RFC 6052, RFC 8215).
+            [0x64, 0xff9b, ..] => address.into(),
+            [a, b, c, d, ..] => Ipv6Addr::new(a, b, c, d, 0, 0, 0, 0).into(),
+        },
+    }
 }
 
 impl ZoneStream {
@@ -221,6 +269,50 @@ mod tests {
     use torii_proto::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
 
     use super::*;
+
+    fn limit_by(key: &str, value: &str) -> RequestLimit {
+        let entries =
+            [("limit", "policy"), ("parts", "1"), (key, value)].map(|(key, value)| Entry {
+                key: key.to_owned(),
+                value: value.to_owned(),
+            });
+        limit(RateLimitDescriptor {
+            entries: entries.into(),
+            ..RateLimitDescriptor::default()
+        })
+    }
+
+    #[test]
+    fn each_form_of_address_identifies_its_client() {
+        for (left, right, is_same) in [
+            ("::ffff:192.0.2.1", "192.0.2.1", true),
+            ("::ffff:192.0.2.1", "::ffff:192.0.2.2", false),
+            ("64:ff9b::192.0.2.1", "64:ff9b::192.0.2.2", false),
+            ("2001:db8::1", "2001:db8::2", true),
+            ("2001:db8::1", "2001:db8:0:1::1", false),
+        ] {
+            let [first, second] = [left, right].map(|address| limit_by("remote_address", address));
+            assert_eq!(first == second, is_same, "{left} {right}");
+        }
+    }
+
+    #[test]
+    fn each_type_of_claim_identifies_its_client() {
+        let of_token = |value: &str, expiry: u32| {
+            limit_by(
+                "claim/a~1b",
+                &format!(r#"{{"a/b":{value},"exp":{expiry}}}"#),
+            )
+        };
+        let mut clients = std::collections::BTreeSet::new();
+        for value in ["1", "2", "true", "[1]", r#""a""#, r#"{"a":1}"#, "null"] {
+            let limit = of_token(value, 1);
+            assert_eq!(limit, of_token(value, 2));
+            assert_eq!(limit.lacks_key, value == "null");
+            assert!(clients.insert(limit.client), "{value}");
+        }
+        assert!(limit_by("claim/a", "-").lacks_key);
+    }
 
     #[test]
     fn different_keys_identify_different_clients() {

@@ -3,20 +3,24 @@
 use torii_ir::edge::{LimitKey, SharedRateLimit};
 use torii_ir::name::AGENT_CLUSTER;
 use torii_ir::{Duration, HttpPolicies};
-use torii_proto::envoy::config::core::v3::ApiVersion;
+use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
+use torii_proto::envoy::config::core::v3::{ApiVersion, SubstitutionFormatString};
 use torii_proto::envoy::config::ratelimit::v3::RateLimitServiceConfig;
 use torii_proto::envoy::config::route::v3::RateLimit as Descriptor;
 use torii_proto::envoy::config::route::v3::rate_limit::Action;
 use torii_proto::envoy::config::route::v3::rate_limit::action::{
-    ActionSpecifier, GenericKey, MaskedRemoteAddress, MetaData, RequestHeaders,
+    ActionSpecifier, GenericKey, RemoteAddress, RequestHeaders,
+};
+use torii_proto::envoy::extensions::filters::common::set_filter_state::v3::FilterStateValue;
+use torii_proto::envoy::extensions::filters::common::set_filter_state::v3::filter_state_value::{
+    Key, Value,
 };
 use torii_proto::envoy::extensions::filters::http::body_size_limit::v3::BodySizeLimit;
 use torii_proto::envoy::extensions::filters::http::ratelimit::v3::RateLimit;
 use torii_proto::envoy::extensions::filters::http::ratelimit::v3::rate_limit::XRateLimitHeadersRfcVersion;
+use torii_proto::envoy::extensions::filters::http::set_filter_state::v3::Config as SetFilterState;
+use torii_proto::envoy::extensions::matching::common_inputs::network::v3::FilterStateInput;
 use torii_proto::envoy::google::protobuf::{Any, UInt64Value};
-use torii_proto::envoy::r#type::metadata::v3::MetadataKey;
-use torii_proto::envoy::r#type::metadata::v3::metadata_key::PathSegment;
-use torii_proto::envoy::r#type::metadata::v3::metadata_key::path_segment::Segment;
 use torii_proto::envoy::r#type::v3::{HttpStatus, StatusCode};
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::MatchType;
 use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -27,6 +31,8 @@ use crate::wire;
 
 /// Time for the zone's answer. With Envoy's default of 20 ms, a busy zone would limit nothing.
 const TIMEOUT: Duration = Duration::from_millis(250);
+/// The filter state with the claims of the verified token as JSON, or `-` without one.
+const CLAIMS_STATE: &str = "torii.claims";
 
 /// Before authentication, so that it also limits the guessing of credentials.
 pub(super) const RATE_LIMIT: SlotFilter =
@@ -59,7 +65,11 @@ fn rate_limit(policies: &HttpPolicies, is_by_identity: bool) -> Option<Any> {
         .filter(|limit| limit.is_by_identity() == is_by_identity)
         .collect();
     limits.first()?;
-    Some(composite::always(&RateLimit {
+    let has_claim = limits
+        .iter()
+        .flat_map(|limit| &limit.key)
+        .any(|part| matches!(part, LimitKey::Claim(_)));
+    let filter = RateLimit {
         domain: "torii".to_owned(),
         timeout: Some(wire::duration(TIMEOUT)),
         failure_mode_deny: limits.iter().any(|limit| limit.fails_closed),
@@ -77,7 +87,31 @@ fn rate_limit(policies: &HttpPolicies, is_by_identity: bool) -> Option<Any> {
         disable_x_envoy_ratelimited_header: true,
         rate_limits: limits.into_iter().map(|limit| descriptor(limit)).collect(),
         ..RateLimit::default()
-    }))
+    };
+    if !has_claim {
+        return Some(composite::always(&filter));
+    }
+    Some(composite::always_all(vec![
+        wire::extension("claims", &serialize_claims()),
+        wire::extension("limit", &filter),
+    ]))
+}
+
+/// Envoy's action for metadata reads only strings, so the agent gets all claims and selects one.
+fn serialize_claims() -> SetFilterState {
+    let text = format!("%DYNAMIC_METADATA({CLAIMS_NAMESPACE}:{CLAIMS_KEY})%");
+    SetFilterState {
+        on_request_headers: vec![FilterStateValue {
+            key: Some(Key::ObjectKey(CLAIMS_STATE.to_owned())),
+            factory_key: "envoy.string".to_owned(),
+            value: Some(Value::FormatString(SubstitutionFormatString {
+                format: wire::inline(&text).map(Format::TextFormatSource),
+                ..SubstitutionFormatString::default()
+            })),
+            ..FilterStateValue::default()
+        }],
+        ..SetFilterState::default()
+    }
 }
 
 /// A missing value only shortens the descriptor. Otherwise Envoy would not count the request.
@@ -92,10 +126,7 @@ fn descriptor(limit: &SharedRateLimit) -> Descriptor {
         .iter()
         .enumerate()
         .map(|(index, part)| match part {
-            LimitKey::ClientAddress => ActionSpecifier::MaskedRemoteAddress(MaskedRemoteAddress {
-                v4_prefix_mask_len: wire::uint32(32),
-                v6_prefix_mask_len: wire::uint32(64),
-            }),
+            LimitKey::ClientAddress => ActionSpecifier::RemoteAddress(RemoteAddress::default()),
             LimitKey::Header(name) | LimitKey::Identity(name) => {
                 ActionSpecifier::RequestHeaders(RequestHeaders {
                     header_name: name.clone(),
@@ -104,26 +135,29 @@ fn descriptor(limit: &SharedRateLimit) -> Descriptor {
                 })
             }
             LimitKey::Claim(claim) => {
-                let keys = [CLAIMS_KEY]
-                    .into_iter()
-                    .chain(claim.iter().map(String::as_str));
-                let path = keys.map(|key| PathSegment {
-                    segment: Some(Segment::Key(key.to_owned())),
-                });
-                ActionSpecifier::Metadata(MetaData {
-                    descriptor_key: index.to_string(),
-                    metadata_key: Some(MetadataKey {
-                        key: CLAIMS_NAMESPACE.to_owned(),
-                        path: path.collect(),
-                    }),
-                    skip_if_absent: true,
-                    ..MetaData::default()
-                })
+                let mut name = SharedRateLimit::CLAIM_PREFIX.to_owned();
+                for segment in claim {
+                    name.push('/');
+                    name.push_str(&segment.replace('~', "~0").replace('/', "~1"));
+                }
+                let claims = FilterStateInput {
+                    key: CLAIMS_STATE.to_owned(),
+                    ..FilterStateInput::default()
+                };
+                ActionSpecifier::Extension(wire::extension(&name, &claims))
             }
         });
-    let actions = [settings].into_iter().chain(key).map(|action| Action {
-        action_specifier: Some(action),
+    let parts = ActionSpecifier::GenericKey(GenericKey {
+        descriptor_key: SharedRateLimit::PARTS_KEY.to_owned(),
+        descriptor_value: limit.key.len().to_string(),
+        ..GenericKey::default()
     });
+    let actions = [settings, parts]
+        .into_iter()
+        .chain(key)
+        .map(|action| Action {
+            action_specifier: Some(action),
+        });
     Descriptor {
         actions: actions.collect(),
         ..Descriptor::default()

@@ -7,7 +7,7 @@ use torii_gateway_api::edge::{
     AttachedPolicy, PolicyContent, ResolvedClientTraffic, ResolvedPolicy,
 };
 use torii_index::GatewayGroupView;
-use torii_ir::edge::{ClientSettings, TrustedProxies};
+use torii_ir::edge::{ClientSettings, LimitKey, TrustedProxies};
 use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, DownstreamTls, HeaderAction, HeaderEdit,
     SecretContent, SecretName, SecretString,
@@ -167,6 +167,20 @@ impl PortClients {
             is_optional: traffic.is_certificate_optional,
         });
         Some((name, secret))
+    }
+}
+
+/// Makes a limit by `X-Real-IP` count the client's address, unless the chain passes on the header of a
+/// trusted proxy. The gateway sets its own only after the limits have run.
+pub(super) fn replace_real_ip(settings: &ClientSettings, key: &mut [LimitKey]) {
+    let trusted = settings.trusted_proxies.as_ref();
+    if !settings.sets_forwarded_headers && trusted.is_some_and(|proxies| proxies.hops > 0) {
+        return;
+    }
+    for part in key {
+        if matches!(&*part, LimitKey::Header(name) if name == "x-real-ip") {
+            *part = LimitKey::ClientAddress;
+        }
     }
 }
 

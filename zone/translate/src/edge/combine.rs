@@ -18,7 +18,7 @@ use torii_ir::edge::{
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::{ZoneList, is_restriction};
 
-use super::client::NO_ADDRESS;
+use super::client::{self, NO_ADDRESS};
 use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
 
 /// The effect of some policies.
@@ -279,15 +279,16 @@ impl Combination {
                 limit,
                 is_by_client,
             } => {
+                let mut key = limit_key(limit, *is_by_client, policies)
+                    .map_err(|message| (Cause::Route, message.to_owned()))?;
+                client::replace_real_ip(&listener.client, &mut key);
                 // One counter for all clients refuses too many requests, but admits no more.
-                if limit.key.contains(&LimitKey::ClientAddress) && listener.lacks_client_address() {
+                if key.contains(&LimitKey::ClientAddress) && listener.lacks_client_address() {
                     self.refused.push((
                         own.policy.clone(),
                         format!("all clients share one counter, because {NO_ADDRESS}"),
                     ));
                 }
-                let key = limit_key(limit, *is_by_client, policies)
-                    .map_err(|message| (Cause::Route, message.to_owned()))?;
                 policies.shared_rate_limits.push(Arc::new(SharedRateLimit {
                     key,
                     ..limit.clone()
