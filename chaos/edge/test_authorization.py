@@ -188,3 +188,12 @@ def test_extension_ref_closes_rule_until_its_policy_exists(deployment):
     wait_until(lambda: site.status("/") == 500)
     site.serve(route, policy("AuthorizationPolicy", "office", sourceIPs={"allow": [OFFICE]}))
     assert [site.status("/", source=source) for source in (OFFICE, STRANGER)] == [200, 403]
+
+
+def test_claim_rule_matches_numbers(site, issuer):
+    site.serve(
+        site.route("app"),
+        policy("AuthenticationPolicy", "api", site.on_gateway(), jwt=issuer.policy()),
+        policy("AuthorizationPolicy", "tenant", site.on_gateway(), allow=[{"claims": [{"claim": ["tenant"], "anyOf": ["42", "007"]}]}]),
+    )
+    assert [site.status("/", issuer.bearer(tenant=tenant)) for tenant in (42, "42", [1, 42], 43, 7)] == [200, 200, 200, 403, 403]

@@ -62,7 +62,7 @@ pub struct ClaimRule {
     /// The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
     pub claim: Vec<String>,
     /// The claim must be one of these strings, or a list that has one. `scope` counts as a list.
-    /// `"true"` and `"false"` also match booleans. Required.
+    /// `"true"` and `"false"` also match booleans, and `"42"` a number below 2^53. Required.
     pub any_of: Vec<String>,
 }
 

@@ -29,7 +29,7 @@ use torii_proto::envoy::r#type::matcher::v3::metadata_matcher::PathSegment;
 use torii_proto::envoy::r#type::matcher::v3::metadata_matcher::path_segment::Segment;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_proto::envoy::r#type::matcher::v3::value_matcher::MatchPattern as ValuePattern;
-use torii_proto::envoy::r#type::matcher::v3::{ListMatcher, ListStringMatcher, MetadataMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher};
+use torii_proto::envoy::r#type::matcher::v3::{DoubleMatcher, ListMatcher, ListStringMatcher, MetadataMatcher, OrMatcher, StringMatcher, ValueMatcher, double_matcher, list_matcher};
 use torii_proto::envoy::r#type::v3::{HttpStatus, StatusCode};
 
 use super::authentication::{CLAIMS_KEY, CLAIMS_NAMESPACE};
@@ -161,23 +161,22 @@ fn claim(condition: &ClaimCondition) -> Principal {
     let value = |pattern| ValueMatcher {
         match_pattern: Some(pattern),
     };
-    let forms = condition.any_of.iter().flat_map(|text| {
-        let single = value(ValuePattern::StringMatch(StringMatcher {
+    let mut forms = Vec::new();
+    for text in &condition.any_of {
+        let string = ValuePattern::StringMatch(StringMatcher {
             match_pattern: Some(MatchPattern::Exact(text.clone())),
             ..StringMatcher::default()
-        }));
-        // A list matcher does not match a single string.
-        let list = ListMatcher {
-            match_pattern: Some(list_matcher::MatchPattern::OneOf(single.clone().into())),
-        };
-        let boolean = text
-            .parse()
-            .ok()
-            .map(|flag| value(ValuePattern::BoolMatch(flag)));
-        [single, value(ValuePattern::ListMatch(list.into()))]
-            .into_iter()
-            .chain(boolean)
-    });
+        });
+        let boolean = text.parse().ok().map(ValuePattern::BoolMatch);
+        for pattern in [Some(string), boolean, number(text)].into_iter().flatten() {
+            let single = value(pattern);
+            // A list matcher does not match a single value.
+            let list = ListMatcher {
+                match_pattern: Some(list_matcher::MatchPattern::OneOf(single.clone().into())),
+            };
+            forms.extend([single, value(ValuePattern::ListMatch(list.into()))]);
+        }
+    }
     let keys = [CLAIMS_KEY]
         .into_iter()
         .chain(condition.claim.iter().map(String::as_str));
@@ -189,13 +188,24 @@ fn claim(condition: &ClaimCondition) -> Principal {
             })
             .collect(),
         value: Some(value(ValuePattern::OrMatch(OrMatcher {
-            value_matchers: forms.collect(),
+            value_matchers: forms,
         }))),
         invert: false,
     };
     principal(Identifier::SourcedMetadata(SourcedMetadata {
         metadata_matcher: Some(matcher),
         ..SourcedMetadata::default()
+    }))
+}
+
+/// Matches the number that is written exactly as `text`.
+fn number(text: &str) -> Option<ValuePattern> {
+    /// From 2^53 on, the IDs of different clients round to the same double.
+    const EXACT_LIMIT: f64 = 9_007_199_254_740_992.0;
+    let number: f64 = text.parse().ok()?;
+    let is_exact = number.abs() < EXACT_LIMIT && number.to_string() == text;
+    is_exact.then_some(ValuePattern::DoubleMatch(DoubleMatcher {
+        match_pattern: Some(double_matcher::MatchPattern::Exact(number)),
     }))
 }
 
