@@ -197,3 +197,17 @@ def test_claim_rule_matches_numbers(site, issuer):
         policy("AuthorizationPolicy", "tenant", site.on_gateway(), allow=[{"claims": [{"claim": ["tenant"], "anyOf": ["42", "007"]}]}]),
     )
     assert [site.status("/", issuer.bearer(tenant=tenant)) for tenant in (42, "42", [1, 42], 43, 7)] == [200, 200, 200, 403, 403]
+
+
+def test_only_trusted_cdn_states_the_address_in_its_header(site):
+    name, client = "cf-connecting-ip", "192.0.2.7"
+    site.serve(
+        *(site.route("app"), site.route("office", "/office")),
+        policy("AuthorizationPolicy", "office", site.on_route("office"), sourceIPs={"allow": [client]}),
+        policy("ClientTrafficPolicy", "cdn", site.on_gateway(), clientAddress={"trustedSources": [BALANCER], "header": name.upper()}),
+    )
+    assert [site.status("/office", {name: client}, source=source) for source in (BALANCER, STRANGER)] == [200, 403]
+    assert site.status("/office", {"x-forwarded-for": client}, source=BALANCER) == 403
+    assert name not in site.get("/", {name: client}, source=STRANGER).echo["headers"]
+    for value, expected in ((f"192.0.2.1, {client}:4711", client), ("[2001:db8::1]:4711", "2001:db8::1"), ("unknown", BALANCER)):
+        assert site.get("/", {name: value}, source=BALANCER).echo["headers"]["x-real-ip"] == expected

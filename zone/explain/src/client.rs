@@ -1,6 +1,6 @@
 //! Determines the client's address as a filter chain does, and whose forwarded headers count.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use torii_api_types::explain::GatewayRequest;
 use torii_ir::edge::FORWARDED_HEADERS;
@@ -37,17 +37,37 @@ pub(crate) fn address(
     stated.or(request.client_ip)
 }
 
-/// Removes the headers that only a trusted proxy may send, and returns a note for each.
+fn last_address(list: &str) -> Option<IpAddr> {
+    let entry = list.rsplit(',').next()?.trim();
+    match entry.parse::<SocketAddr>() {
+        Ok(socket) => Some(socket.ip()),
+        Err(_) => entry.trim_matches(['[', ']']).parse().ok(),
+    }
+}
+
+/// Removes the headers that only a trusted proxy may send, and returns a note for each. The address in
+/// a trusted proxy's own header replaces `X-Forwarded-For`.
 pub(crate) fn remove_forwarded_headers(
     request: &GatewayRequest,
     chain: &Chain,
     headers: &mut Headers,
 ) -> Vec<String> {
-    if chain.tls == DownstreamTls::Mesh || trusted_hops(request, chain) > 0 {
+    let address_header = chain.client.address_header();
+    if trusted_hops(request, chain) > 0 {
+        if let Some(name) = address_header {
+            let stated = last_address(&headers.values(name).join(","));
+            headers.remove("x-forwarded-for");
+            if let Some(address) = stated {
+                headers.set("x-forwarded-for", &address.to_string());
+            }
+        }
+        return Vec::new();
+    }
+    if chain.tls == DownstreamTls::Mesh {
         return Vec::new();
     }
     let mut notes = Vec::new();
-    for name in FORWARDED_HEADERS {
+    for name in address_header.into_iter().chain(FORWARDED_HEADERS) {
         if !headers.values(name).is_empty() {
             headers.remove(name);
             notes.push(format!("header {name} is removed, because the client is not a trusted proxy of a ClientTrafficPolicy"));

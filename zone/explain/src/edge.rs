@@ -226,9 +226,12 @@ fn list(items: impl IntoIterator<Item = impl Display>, separator: &str) -> Strin
 fn describe_client(settings: &ClientSettings) -> String {
     let trusted = settings.trusted_proxies.as_ref().map(|proxies| {
         let by = if proxies.proxy_protocol {
-            "requires the PROXY protocol"
+            "requires the PROXY protocol".to_owned()
         } else {
-            "trusts X-Forwarded-For"
+            format!(
+                "trusts {}",
+                proxies.header.as_deref().unwrap_or("X-Forwarded-For")
+            )
         };
         format!("{by} from {}", list(&proxies.sources, ", "))
     });

@@ -61,6 +61,10 @@ pub struct ClientAddress {
     /// `proxyProtocol`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forwarded_for_hops: Option<u32>,
+    /// The header in which they state the client's address, such as `CF-Connecting-IP`. They must
+    /// overwrite it or append to it. Its last entry counts, without a port. Excludes `forwardedForHops`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub header: Option<String>,
     /// Whether every connection to the port starts with the PROXY protocol. Others are closed.
     pub proxy_protocol: bool,
 }
@@ -194,6 +198,7 @@ impl ClientTrafficPolicy {
                     "must list the addresses of the proxies",
                 );
                 checker.ranges("trustedSources", &address.trusted_sources);
+                address.check_header(checker);
                 checker.range(
                     "forwardedForHops",
                     address.forwarded_for_hops,
@@ -267,6 +272,30 @@ impl ClientTrafficPolicy {
                 Err(cause) => checker.reject("", cause),
             }
         });
+    }
+}
+
+impl ClientAddress {
+    fn check_header(&self, checker: &mut FieldChecker<'_>) {
+        let Some(name) = &self.header else {
+            return;
+        };
+        if !name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        {
+            checker.reject("header", "must have only letters, digits and hyphens");
+        } else if name.eq_ignore_ascii_case("forwarded") {
+            checker.reject("header", "has no plain address: use X-Forwarded-For");
+        } else if !name.eq_ignore_ascii_case("x-forwarded-for") {
+            checker.written_header("header", name);
+        }
+        // A proxy that only passes connections on lets every client send the header.
+        checker.reject_if(
+            self.forwarded_for_hops.is_some() || self.proxy_protocol,
+            "header",
+            "cannot be combined with forwardedForHops or proxyProtocol",
+        );
     }
 }
 

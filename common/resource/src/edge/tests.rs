@@ -38,6 +38,9 @@ BodyLimitPolicy spec.maxRequestSize {maxRequestSize: 10MB}
 BodyLimitPolicy spec.maxRequestSize {maxRequestSize: 99999999999999Gi}
 ClientTrafficPolicy spec.targetRefs[0].kind {targetRefs: [{kind: ListenerSet, name: a}]}
 ClientTrafficPolicy spec.clientAddress.trustedSources {targetRefs: [{kind: Gateway, name: a}], clientAddress: {}}
+ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name: a}], clientAddress: {trustedSources: [10.0.0.1], header: 'a%b'}}
+ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name: a}], clientAddress: {trustedSources: [10.0.0.1], header: Host}}
+ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name: a}], clientAddress: {trustedSources: [10.0.0.1], header: a, proxyProtocol: true}}
 ClientTrafficPolicy spec.http3 {targetRefs: [{kind: Gateway, name: a}], http3: {}, clientAddress: {trustedSources: [10.0.0.1], proxyProtocol: true}}
 CompressionPolicy spec.encodings[1] {encodings: [br, br]}
 CORSPolicy spec.allowOrigins[0] {allowOrigins: ['*'], allowCredentials: true}

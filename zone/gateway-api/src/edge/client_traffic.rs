@@ -32,6 +32,7 @@ impl PolicyReader<'_, '_> {
                 hops: address
                     .forwarded_for_hops
                     .unwrap_or_else(|| (!address.proxy_protocol).into()),
+                header: address.header.as_deref().map(str::to_ascii_lowercase),
                 proxy_protocol: address.proxy_protocol,
             }),
             forwards_certificate: certificate.forward,

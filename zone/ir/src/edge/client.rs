@@ -92,6 +92,11 @@ pub struct RequestRules<'a> {
 }
 
 impl ClientSettings {
+    /// Returns [`TrustedProxies::header`].
+    pub fn address_header(&self) -> Option<&str> {
+        self.trusted_proxies.as_ref()?.header.as_deref()
+    }
+
     /// Completes the settings with the defaults of a gateway.
     ///
     /// A Gateway keeps its guards even if a policy makes them redundant, because draining connections
@@ -135,6 +140,10 @@ pub struct TrustedProxies {
     pub sources: Vec<IpNet>,
     /// How many of them append to `X-Forwarded-For`.
     pub hops: u32,
+    /// The header whose last entry replaces `X-Forwarded-For`, in which case `hops` is 1. It has only
+    /// lowercase letters, digits and hyphens.
+    #[serde(skip_serializing_if = "is_default")]
+    pub header: Option<String>,
     /// Whether connections start with the PROXY protocol. If so, that holds for all chains of the port,
     /// and other sources are refused.
     #[serde(skip_serializing_if = "is_default")]

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use torii_ir::edge::{AddressRule, ClientSettings, FORWARDED_HEADERS};
+use torii_ir::edge::{AddressRule, ClientSettings, FORWARDED_HEADERS, header_alias};
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::listener::v3::ListenerFilter;
 use torii_proto::envoy::config::listener::v3::listener_filter::ConfigType;
 use torii_proto::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
@@ -16,28 +17,34 @@ use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use super::filter_chain::DownstreamKind;
-use crate::wire;
+use crate::{header, wire};
 
 pub(super) fn apply(
     settings: &ClientSettings,
     downstream: DownstreamKind,
     manager: &mut HttpConnectionManager,
 ) {
+    let mut mutations = Vec::new();
     match downstream {
-        DownstreamKind::TrustedProxies(hops) if hops > 0 => manager.xff_num_trusted_hops = hops,
+        DownstreamKind::TrustedProxies(hops) if hops > 0 => {
+            manager.xff_num_trusted_hops = hops;
+            if let Some(name) = settings.address_header() {
+                mutations = copy_address(name);
+            }
+        }
         DownstreamKind::EnvoyOnly => {}
         // A proxy that only speaks the PROXY protocol passes on whatever headers its client sent.
         DownstreamKind::Any | DownstreamKind::TrustedProxies(_) => {
-            let removals = FORWARDED_HEADERS.map(|name| HeaderMutation {
-                action: Some(Action::Remove(name.to_owned())),
-            });
-            let removals = EarlyMutation {
-                mutations: removals.into(),
-            };
-            manager
-                .early_header_mutation_extensions
-                .push(wire::extension("forwarded", &removals));
+            mutations.extend(FORWARDED_HEADERS.map(remove));
+            if let Some(name) = settings.address_header() {
+                mutations.push(header::remove_matching(header_alias::pattern(name)));
+            }
         }
+    }
+    if !mutations.is_empty() {
+        manager
+            .early_header_mutation_extensions
+            .push(wire::extension("forwarded", &EarlyMutation { mutations }));
     }
     if settings.forwards_certificate {
         manager.set_forward_client_cert_details(ForwardClientCertDetails::SanitizeSet);
@@ -50,6 +57,35 @@ pub(super) fn apply(
         });
     }
     manager.max_request_headers_kb = settings.max_header_kib.and_then(wire::uint32);
+}
+
+fn remove(name: &str) -> HeaderMutation {
+    HeaderMutation {
+        action: Some(Action::Remove(name.to_owned())),
+    }
+}
+
+/// Replaces `X-Forwarded-For` with the address in the header `name`. Envoy's extension for such a header
+/// cannot be combined with `use_remote_address`.
+fn copy_address(name: &str) -> Vec<HeaderMutation> {
+    const FORWARDED_FOR: &str = "x-forwarded-for";
+    /// The last entry of a list: IPv4 with a port, IPv6 in brackets, or a plain address.
+    const LAST_ENTRY: &str = r"(?:^|,) *(?:([0-9.]+):[0-9]+|\[([^,]+)\](?::[0-9]+)?|([^, ]*))$";
+    let address =
+        format!(r"%CEL(re.extract(request.headers['{name}'], r'{LAST_ENTRY}', r'\1\2\3'))%");
+    let copy = HeaderMutation {
+        action: Some(Action::Append(header::option(
+            FORWARDED_FOR,
+            &address,
+            HeaderAppendAction::OverwriteIfExistsOrAdd,
+        ))),
+    };
+    if name == FORWARDED_FOR {
+        vec![copy]
+    } else {
+        // An empty value overwrites nothing.
+        vec![remove(FORWARDED_FOR), copy]
+    }
 }
 
 /// Builds the listener filter that reads the PROXY protocol, and resets a connection without it.
