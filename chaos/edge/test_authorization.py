@@ -211,3 +211,10 @@ def test_only_trusted_cdn_states_the_address_in_its_header(site):
     assert name not in site.get("/", {name: client}, source=STRANGER).echo["headers"]
     for value, expected in ((f"192.0.2.1, {client}:4711", client), ("[2001:db8::1]:4711", "2001:db8::1"), ("unknown", BALANCER)):
         assert site.get("/", {name: value}, source=BALANCER).echo["headers"]["x-real-ip"] == expected
+
+
+def test_keys_come_from_a_backend(site, issuer):
+    host = {"group": "torii.io", "kind": "Host", "name": "127.0.0.1", "port": int(issuer.url.rsplit(":", 1)[1])}
+    provider = {"issuer": issuer.url, "jwks": {"url": "http://id.auth.svc/keys", "backendRef": host}}
+    site.serve(site.route("app"), policy("AuthenticationPolicy", "api", site.on_gateway(), jwt={"providers": [provider]}))
+    assert [site.status("/", headers) for headers in (issuer.bearer(), {})] == [200, 401]

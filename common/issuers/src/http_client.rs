@@ -11,7 +11,7 @@ use reqwest::{Certificate, Client, Request, redirect};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use torii_auth::tls::{certificates_from_pem, install_provider};
-use torii_resource::edge::values::secure_url;
+use torii_resource::edge::values::{backend_url, secure_url};
 use torii_runtime::rejection_log::untrusted_message;
 use torii_runtime::settings::is_loopback;
 use url::{Host, Url};
@@ -66,6 +66,8 @@ fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static)
 /// their connections.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
+    /// The only URL of a client that has fixed endpoints.
+    backend: Option<Url>,
     client: Client,
     tenant: Option<TenantNetworks>,
 }
@@ -84,12 +86,31 @@ impl HttpClient {
         ca_pem: Option<&[u8]>,
         tenant: Option<TenantNetworks>,
     ) -> Result<Self, String> {
+        Self::with_endpoints(server, ca_pem, tenant, None).map_err(|error| error.cause)
+    }
+
+    /// With `endpoints`, creates a client that requests only `server`, a [`backend_url`], and connects only to
+    /// them. The caller decides whether a tenant may reach them.
+    pub(crate) fn with_endpoints(
+        server: &Url,
+        ca_pem: Option<&[u8]>,
+        tenant: Option<TenantNetworks>,
+        endpoints: Option<&[SocketAddr]>,
+    ) -> Result<Self, HttpError> {
         install_provider();
         let mut builder = Client::builder()
             .user_agent(concat!("torii/", env!("CARGO_PKG_VERSION")))
             .redirect(redirect::Policy::none())
             .timeout(REQUEST_TIMEOUT);
-        if let Some(networks) = &tenant {
+        let mut backend = None;
+        if let Some(endpoints) = endpoints {
+            backend = Some(server.clone());
+            // The endpoints share this time, so one that is silent does not use it up.
+            builder = builder
+                .no_proxy()
+                .connect_timeout(REQUEST_TIMEOUT)
+                .resolve_to_addrs(server.domain().unwrap_or_default(), endpoints);
+        } else if let Some(networks) = &tenant {
             builder = builder
                 .no_proxy()
                 .dns_resolver(TenantResolver(networks.clone()));
@@ -108,12 +129,17 @@ impl HttpClient {
             Ok(builder.build()?)
         };
         let client = build().map_err(|error| {
-            format!(
+            let cause = format!(
                 "failed to load the CA certificates: {}",
                 root_cause(&*error)
-            )
+            );
+            HttpError::with_message(server, &cause)
         })?;
-        Ok(Self { client, tenant })
+        Ok(Self {
+            backend,
+            client,
+            tenant,
+        })
     }
 
     /// Fetches the OpenID Connect discovery document of `issuer`.
@@ -192,6 +218,11 @@ impl HttpClient {
 
     /// Parses a URL, and checks all that needs no DNS. IP addresses do not pass through the resolver.
     pub(crate) fn check_url(&self, text: &str) -> Result<Url, HttpError> {
+        if let Some(backend) = &self.backend {
+            return backend_url(text)
+                .filter(|url| url == backend)
+                .ok_or_else(|| HttpError::with_message(&text, &"is not the URL of the backend"));
+        }
         let url = secure_url(text).map_err(|cause| HttpError::with_message(&text, &cause))?;
         let Some(networks) = &self.tenant else {
             return Ok(url);

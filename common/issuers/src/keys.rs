@@ -4,6 +4,7 @@
 //! Issuers do not announce new keys, so they are polled. The last good keys stay in the store, so
 //! tokens are still verified if the zone restarts while an issuer is down.
 
+mod backend;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use torii_resource::edge::{
     AuthenticationPolicy, IssuerMetadata, IssuerRequest, PolicySpec, credentials, values,
 };
-use torii_resource::gateway_api::{CABundle, NamespacedName};
+use torii_resource::gateway_api::{CABundle, NamespacedName, ReferenceGrant};
 use torii_resource::{JsonKind as _, ResourceKey};
 use torii_rollout::{Record as _, Rollout, RunningRollout};
 use torii_runtime::{Backoff, clock};
@@ -39,10 +40,11 @@ const STARTUP_RETENTION: Duration = Duration::from_secs(600);
 
 const POLICY: &str = AuthenticationPolicy::DESCRIPTOR.name;
 const METADATA: &str = IssuerMetadata::DESCRIPTOR.name;
-const WATCHED_KINDS: [&str; 5] = [
+const WATCHED_KINDS: [&str; 6] = [
     POLICY,
     METADATA,
     CABundle::DESCRIPTOR.name,
+    ReferenceGrant::DESCRIPTOR.name,
     Rollout::KIND,
     RunningRollout::KIND,
 ];
@@ -101,7 +103,11 @@ fn jobs(view: &View) -> BTreeMap<ResourceKey, Job> {
     let requests =
         view.list(POLICY)
             .flat_map(|policy| match PolicySpec::parse(POLICY, &policy.spec) {
-                Ok(PolicySpec::Authentication(spec)) => spec.issuer_requests(policy),
+                Ok(PolicySpec::Authentication(spec)) => {
+                    let mut requests = spec.issuer_requests(policy);
+                    requests.retain(|request| backend::is_permitted(view, policy, request));
+                    requests
+                }
                 _ => Vec::new(),
             });
     let jobs = requests.map(|request| {
@@ -132,9 +138,15 @@ async fn keep_current(context: IssuerContext, limit: GroupLimit, job: Job, inter
     let mut last_success = None;
     loop {
         let permit = limit.enter(&request.namespace).await;
-        let fetched = match &client {
-            Ok(client) => fetch(client, &request).await,
-            Err(cause) => Err(HttpError::with_message(server, cause)),
+        let fetched = match (&request.server, &client) {
+            (Some(target), _) => {
+                match backend::client(&context, &request, target, ca.as_deref()).await {
+                    Ok(client) => fetch(&client, &request).await,
+                    Err(error) => Err(error),
+                }
+            }
+            (None, Ok(client)) => fetch(client, &request).await,
+            (None, Err(cause)) => Err(HttpError::with_message(server, cause)),
         };
         drop(permit);
         let now = clock::now();

@@ -59,6 +59,18 @@ impl TenantNetworks {
         ranges.collect::<Result<_, _>>().map(Self)
     }
 
+    /// Returns whether a tenant's Service may lead to `address`. Its owner can list any endpoint, but must
+    /// not reach the control plane's loopback or the metadata service of its cloud.
+    pub(crate) fn allows_endpoint(&self, address: IpAddr) -> bool {
+        const METADATA: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
+        let address = destination(address);
+        let is_local = match address {
+            IpAddr::V4(address) => address.is_link_local(),
+            IpAddr::V6(address) => address.is_unicast_link_local() || address == METADATA,
+        };
+        !(is_local || address.is_loopback() || address.is_unspecified()) || self.allows(address)
+    }
+
     pub(crate) fn allows(&self, address: IpAddr) -> bool {
         let address = destination(address);
         is_public(address) || self.0.iter().any(|range| range.contains(&address))

@@ -9,6 +9,7 @@ mod authorization;
 mod client_traffic;
 pub mod credentials;
 mod global_traffic;
+mod key_set;
 mod limits;
 mod reference;
 mod responses;
@@ -25,7 +26,7 @@ use crate::violation::Violations;
 pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount};
 pub use authentication::{
     ApiKeyAuthentication, ApiKeySource, AuthenticationPolicy, BasicAuthentication, ClaimHeader,
-    IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider, KeySetSource, NoAuthentication,
+    IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider, NoAuthentication,
     OidcAuthentication,
 };
 pub use authorization::{
@@ -42,6 +43,7 @@ pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
     matches_required_path,
 };
+pub use key_set::{KeyServer, KeySetSource};
 pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
 pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
 pub use responses::{

@@ -164,6 +164,39 @@ impl Zone {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn keys_come_from_service_while_grant_allows() {
+    let issuer = Issuer::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let zone = Zone::open(&dir).await;
+    let _fetcher = zone.start_fetcher();
+    let backend = json!({"name": "id", "namespace": "auth", "port": 8080});
+    let jwks = json!({"url": "http://id.auth.svc:8080/keys", "backendRef": backend});
+    let spec = json!({"jwt": {"providers": [{"issuer": "id", "jwks": jwks}]}});
+    let api = object(POLICY, "api.shop", &[], &spec);
+    let of_tenant = object(POLICY, "api.auth", &[(TENANT, "true")], &spec);
+    let port = url::Url::parse(&issuer.url).unwrap().port();
+    let endpoint = json!({"address": "127.0.0.1", "port": port});
+    let service = json!({"ports": [{"port": 8080, "endpoints": [endpoint]}]});
+    zone.apply(&object("BackendService", "id.auth", &[], &service))
+        .await;
+    zone.apply(&api).await;
+    zone.apply(&of_tenant).await;
+    let refused = zone
+        .wait_for(&of_tenant, |found| found.error.is_some())
+        .await;
+    assert!(refused.error.unwrap().contains("loopback"));
+    assert_eq!(issuer.requests.load(Ordering::SeqCst), 0);
+
+    let from = json!({"group": "torii.io", "kind": POLICY, "namespace": "shop"});
+    let rules = json!({"from": [from], "to": [{"group": "", "kind": "Service"}]});
+    let grant = object("ReferenceGrant", "keys.auth", &[], &rules);
+    zone.apply(&grant).await;
+    zone.wait_for(&api, |found| found.keys.is_some()).await;
+    zone.delete(&grant).await;
+    eventually(|| zone.metadata(&api).is_none().then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_follow_issuer_and_outlast_its_failures() {
     let (issuer, dir) = (Issuer::start().await, tempfile::tempdir().unwrap());
     let zone = Zone::open(&dir).await;

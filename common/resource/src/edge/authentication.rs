@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::key_set::{KeyServer, KeySetSource};
 use super::target::{ExemptRoute, check_exempt_routes};
 use super::values::{is_token, secure_url};
 use super::{KeyRef, NameRef, TargetReference};
@@ -76,18 +77,6 @@ pub struct JwtProvider {
     /// A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults to the system's CAs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_ref: Option<NameRef>,
-}
-
-/// The place of a JSON Web Key Set. Set exactly one field.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-pub struct KeySetSource {
-    /// An `https://` URL, which each zone fetches every 30 s.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub url: Option<String>,
-    /// An entry of a Secret. It may also hold symmetric keys.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub secret_ref: Option<KeyRef>,
 }
 
 /// A claim that backends receive as a header.
@@ -287,16 +276,7 @@ impl JwtProvider {
             "caRef",
             "has no effect with jwks.secretRef: remove it",
         );
-        let checker = &mut checker.at("jwks");
-        checker.exactly_one(&[
-            ("url", jwks.url.is_some()),
-            ("secretRef", jwks.secret_ref.is_some()),
-        ]);
-        checker.reject_if_some(
-            "url",
-            jwks.url.as_ref().and_then(|url| secure_url(url).err()),
-        );
-        checker.optional("secretRef", jwks.secret_ref.as_ref(), KeyRef::check);
+        jwks.check(&mut checker.at("jwks"));
     }
 
     /// Returns what to fetch, or `None` if the keys are in a Secret.
@@ -306,6 +286,7 @@ impl JwtProvider {
             None => None,
         };
         Some(IssuerRequest {
+            server: self.jwks.as_ref().and_then(|jwks| jwks.server(policy)),
             key_set_url,
             ..IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)
         })
@@ -363,6 +344,9 @@ pub struct IssuerRequest {
     /// `None` selects discovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_set_url: Option<String>,
+    /// Where to connect in place of the host of that URL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<KeyServer>,
     /// Name of the ConfigMap with the CA certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
@@ -380,6 +364,7 @@ impl IssuerRequest {
         Self {
             issuer: issuer.to_owned(),
             key_set_url: None,
+            server: None,
             ca: ca.map(|ca| ca.name.clone()),
             namespace: meta.name.namespace.to_string(),
             is_global: meta.is_global,

@@ -278,6 +278,18 @@ impl AllowRule {
     }
 }
 
+/// Checks the field `backendRef` of a policy.
+pub(super) fn check_backend(backend: &BackendRef, checker: &mut FieldChecker<'_>) {
+    checker.reject_if(backend.name.is_empty(), "backendRef.name", "must be set");
+    let needs_port = backend.group.is_empty() && backend.port.is_none();
+    checker.reject_if(needs_port, "backendRef.port", "must be set for a Service");
+    checker.reject_if(
+        backend.weight.is_some(),
+        "backendRef.weight",
+        "has no effect here: remove it",
+    );
+}
+
 impl ExternalService {
     /// Returns whether the protocol is gRPC.
     pub fn is_grpc(&self) -> bool {
@@ -285,15 +297,7 @@ impl ExternalService {
     }
 
     fn check(&self, checker: &mut FieldChecker<'_>) {
-        let backend = &self.backend_ref;
-        checker.reject_if(backend.name.is_empty(), "backendRef.name", "must be set");
-        let needs_port = backend.group.is_empty() && backend.port.is_none();
-        checker.reject_if(needs_port, "backendRef.port", "must be set for a Service");
-        checker.reject_if(
-            backend.weight.is_some(),
-            "backendRef.weight",
-            "has no effect here: remove it",
-        );
+        check_backend(&self.backend_ref, checker);
         checker.reject_if(
             self.is_grpc() && self.http.is_some(),
             "http",

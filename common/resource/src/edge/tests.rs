@@ -26,6 +26,9 @@ AuthenticationPolicy spec.oidc.callbackPath {oidc: {issuer: 'https://a', clientI
 AuthenticationPolicy spec.targetRefs[0].kind {none: {}, targetRefs: [{kind: TCPRoute, name: a}]}
 AuthenticationPolicy spec.targetRefs[0].sectionName {none: {}, targetRefs: [{kind: MeshGateway, name: a, sectionName: b}]}
 AuthorizationPolicy spec {}
+AuthenticationPolicy spec.jwt.providers[0].jwks.url {jwt: {providers: [{issuer: a, jwks: {url: 'http://id.auth.svc'}}]}}
+AuthenticationPolicy spec.jwt.providers[0].jwks.url {jwt: {providers: [{issuer: a, jwks: {url: 'http://10.0.0.1', backendRef: {name: a, port: 80}}}]}}
+AuthenticationPolicy spec.jwt.providers[0].jwks.backendRef {jwt: {providers: [{issuer: a, jwks: {url: 'http://a', backendRef: {group: kuma.io, kind: MeshService, name: a}}}]}}
 AuthorizationPolicy spec.sourceIPs.allow {sourceIPs: {allow: []}}
 AuthorizationPolicy spec.sourceIPs.deny[1] {sourceIPs: {deny: [10.0.0.1, 10.0.0.1/8]}}
 AuthorizationPolicy spec.allow {allow: []}

@@ -107,6 +107,18 @@ pub fn secure_url(text: &str) -> Result<Url, String> {
     }
 }
 
+/// Parses the URL of a request to a `backendRef`, which may use HTTP and must have a DNS name. The result
+/// has no port, because that of the backend counts.
+pub fn backend_url(text: &str) -> Option<Url> {
+    let (scheme @ ("http" | "https"), rest) = text.split_once("://")? else {
+        return None;
+    };
+    let mut url = secure_url(&format!("https://{rest}")).ok()?;
+    url.set_port(None).ok()?;
+    url.set_scheme(scheme).ok()?;
+    url.domain().is_some().then_some(url)
+}
+
 /// Checks that a text has at most `limit` bytes.
 ///
 /// # Errors

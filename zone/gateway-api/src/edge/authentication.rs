@@ -6,6 +6,7 @@ use torii_ir::edge::{self as ir, AuthenticationMethod};
 use torii_ir::name::{LOGIN_SECRET_PREFIX, POLICY_PREFIX};
 use torii_ir::{Secret, SecretContent, SecretName, SecretString};
 use torii_resource::edge::{self as spec, IssuerMetadata, IssuerRequest, credentials, values};
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{ApiCondition, KEYS_CURRENT};
 
 use super::compile::{PolicyReader, invalid};
@@ -40,12 +41,31 @@ impl PolicyReader<'_, '_> {
         Ok(Some(ResolvedAuthentication { check, login }))
     }
 
+    fn permit_key_server(&mut self, request: &IssuerRequest) -> Result<(), ApiFailure> {
+        match &request.server {
+            Some(spec::KeyServer::Service {
+                namespace, name, ..
+            }) => {
+                let service = NamespacedName::new(namespace, name);
+                self.reader
+                    .permit(self.meta, "", "Service", &service)
+                    .map_err(|denied| invalid(denied.message))
+            }
+            Some(spec::KeyServer::Host(..)) if request.is_tenant => Err(invalid(
+                "a Host is not allowed, because the author may not change all gateways: use a Service",
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the last documents that the zone fetched from an issuer. They have keys.
     fn issuer(
         &mut self,
         field: &str,
         request: &IssuerRequest,
     ) -> Result<IssuerMetadata, ApiFailure> {
+        self.permit_key_server(request)
+            .map_err(|failure| failure.at(&format!("spec.{field}.jwks.backendRef")))?;
         let (name, issuer) = (request.name(), &request.issuer);
         self.reader.depend_on("IssuerMetadata", &name);
         let Some(found) = self

@@ -132,6 +132,20 @@ fn accepted_condition_gives_cause() {
             "being fetched",
         ),
         (
+            "",
+            "kind: Gateway, name: edge",
+            "jwt: {providers: [{issuer: a, jwks: {url: 'http://id', backendRef: {name: id, namespace: auth, port: 80}}}]}",
+            "Invalid",
+            "no ReferenceGrant",
+        ),
+        (
+            "tenant",
+            "kind: Gateway, name: edge",
+            "jwt: {providers: [{issuer: a, jwks: {url: 'http://id', backendRef: {group: torii.io, kind: Host, name: id, port: 80}}}]}",
+            "Invalid",
+            "a Host is not allowed",
+        ),
+        (
             "tenant",
             "kind: MeshGateway, name: gw",
             "none: {}",

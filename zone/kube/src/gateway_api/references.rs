@@ -75,9 +75,9 @@ pub(super) fn used(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<Watc
         let data = edge::references(spec).into_iter().filter_map(|data| {
             Some(WatchedKind::from_resource_type(data.kind)?.key(namespace, &data.name))
         });
-        let service = &spec["external"]["backendRef"];
-        let service = core_key(service, WatchedKind::Service, namespace);
-        return data.chain(service).collect();
+        let services =
+            backends(spec).filter_map(|backend| core_key(backend, WatchedKind::Service, namespace));
+        return data.chain(services).collect();
     }
     let extensions = filters(spec).map(|filter| &filter["extensionRef"]);
     let policies = extensions.filter_map(|reference| {
@@ -144,11 +144,16 @@ fn filters(spec: &Value) -> impl Iterator<Item = &Value> {
     owners.flat_map(|owner| items(&owner["filters"]))
 }
 
-/// Returns the references to the backends, mirrors and authorization services of a route or policy.
+/// Returns the references to the backends, mirrors, authorization services and key servers of a route or policy.
 fn backends(spec: &Value) -> impl Iterator<Item = &Value> {
+    let key_sets = items(&spec["anyOf"])
+        .chain([spec])
+        .flat_map(|method| items(&method["jwt"]["providers"]))
+        .map(|provider| &provider["jwks"]);
     let services = filters(spec)
         .flat_map(|filter| [&filter["requestMirror"], &filter["externalAuth"]])
-        .chain([&spec["external"]]);
+        .chain([&spec["external"]])
+        .chain(key_sets);
     items(&spec["rules"])
         .flat_map(|rule| items(&rule["backendRefs"]))
         .chain(services.map(|service| &service["backendRef"]))

@@ -111,6 +111,9 @@
 - kinds: [GlobalTrafficPolicy]
   fields: ['spec.health.hosts[].requires']
   read_by: {zone/translate/src/edge/health.rs: 'condition(host, paths)'}
+- kinds: [AuthenticationPolicy]
+  fields: ['spec.jwt.providers[].jwks.backendRef']
+  read_by: {common/resource/src/edge/authentication.rs: 'jwks.server(policy)'}
 - kinds: [RateLimitPolicy]
   fields: ['spec.key[].client', 'spec.key[].clientAddress']
   read_by: {zone/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}
