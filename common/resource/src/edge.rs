@@ -6,6 +6,7 @@
 mod acme;
 mod authentication;
 mod authorization;
+mod claim_path;
 mod client_traffic;
 pub mod credentials;
 mod global_traffic;

@@ -83,7 +83,9 @@ pub struct JwtProvider {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClaimHeader {
-    /// The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
+    /// The name or path of the claim, such as `sub` or `[realm_access, roles]`. Required.
+    #[serde(deserialize_with = "super::claim_path::required")]
+    #[schemars(with = "serde_json::Value")]
     pub claim: Vec<String>,
     /// Name of the header. A client cannot set it. Required.
     pub header: String,

@@ -59,7 +59,9 @@ pub struct AllowRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClaimRule {
-    /// The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
+    /// The name or path of the claim, such as `groups` or `[realm_access, roles]`. Required.
+    #[serde(deserialize_with = "super::claim_path::required")]
+    #[schemars(with = "serde_json::Value")]
     pub claim: Vec<String>,
     /// The claim must be one of these strings, or a list that has one. `scope` counts as a list.
     /// `"true"` and `"false"` also match booleans, and `"42"` a number below 2^53. Required.

@@ -45,8 +45,10 @@ pub struct LimitKey {
     /// Name of a request header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
-    /// The path of a claim of the verified token, which may have any type.
+    /// The name or path of a claim of the verified token, which may have any type.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "super::claim_path::optional")]
+    #[schemars(with = "serde_json::Value")]
     pub claim: Option<Vec<String>>,
     /// The client of the API key, or the user of basic authentication.
     pub client: bool,

@@ -84,6 +84,17 @@ fn admit(kind: &str, spec: &str) -> Result<(), Violations> {
 }
 
 #[test]
+fn claim_may_be_one_name() {
+    admit(
+        "RateLimitPolicy",
+        "{requests: 1, interval: 1m, key: [{claim: sub}]}",
+    )
+    .unwrap();
+    let rule: ClaimRule = serde_json::from_value(json!({"claim": "a.b"})).unwrap();
+    assert_eq!(rule.claim, ["a.b"]);
+}
+
+#[test]
 fn bad_input_is_rejected_with_its_field() {
     for line in INVALID.lines().skip(1) {
         let (kind, rest) = line.split_once(' ').unwrap();

@@ -131,8 +131,9 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
 #[test]
 fn edge_schemas_have_types_and_descriptions_and_prune_nothing() {
     fn check(path: &str, schema: &Value) {
-        // A list or `Any`. The API server accepts a field without a type only if it is not pruned.
-        if let Some("from" | "to") = path.strip_prefix("GlobalTrafficPolicy.failover.zones.") {
+        // A list or a string. The API server accepts a field without a type only if it is not pruned.
+        let of_zones = path.strip_prefix("GlobalTrafficPolicy.failover.zones.");
+        if matches!(of_zones, Some("from" | "to")) || path.rsplit('.').next() == Some("claim") {
             assert_eq!(schema["x-kubernetes-preserve-unknown-fields"], true);
             return;
         }
