@@ -226,3 +226,10 @@ def test_limit_counts_each_client_and_warns_of_missing_key(site, issuer):
         assert site.status("/api", issuer.bearer(**{claim: tenant})) == 200
         wait_until(lambda: site.status("/api", issuer.bearer(**{claim: tenant})) == 429)
     wait_until(lambda: "RateLimitKeyMissing" in site.deployment.run("status", "-o", "json").stdout)
+
+
+def test_default_compression_covers_wasm_and_json_suffix(site):
+    types = {"wasm": "application/wasm", "problem": "application/problem+json; charset=utf-8", "png": "image/png"}
+    answers = [policy("HTTPRouteFilter", name, site.on_route(name), directResponse={"contentType": value, "body": {"inline": "a" * 2000}}) for name, value in types.items()]
+    site.serve(*(site.route(name, f"/{name}") for name in types), *answers, policy("CompressionPolicy", "all", site.on_gateway(), encodings=["br"]))
+    assert [site.get(f"/{name}", {"accept-encoding": "br"}).headers["content-encoding"] for name in types] == ["br", "br", None]

@@ -323,7 +323,7 @@ pub struct Compression {
     pub encodings: Vec<Encoding>,
     /// Smaller responses are not compressed.
     pub min_bytes: u32,
-    /// Empty selects Envoy's list of text formats.
+    /// Empty selects the common text formats and WebAssembly.
     #[serde(skip_serializing_if = "is_default")]
     pub content_types: Vec<String>,
 }

@@ -153,7 +153,8 @@ pub struct CompressionPolicy {
     /// Smaller responses are not compressed. Defaults to `1Ki`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_size: Option<IntOrString>,
-    /// The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML, SVG and plain text.
+    /// The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML, plain text, WebAssembly,
+    /// and the types that end in `+json` or `+xml`.
     pub content_types: Vec<String>,
 }
 

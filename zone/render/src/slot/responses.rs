@@ -37,6 +37,13 @@ use super::{FILTER_PREFIX, SlotFilter, composite};
 use crate::resource::XdsResourceVersion;
 use crate::{header, route_match, wire};
 
+/// The media types that are compressed by default. Server-sent events are not among them.
+const COMPRESSED_TYPES: [&str; 4] = [
+    "(?i)text/(html|plain|css|xml|(x-)?javascript|ecmascript|js|jscript|x-js)",
+    "(?i)application/((x-)?javascript|ecmascript|(x-)?json|xml|wasm)",
+    r"(?i)application/grpc-web(\+proto)?",
+    r"(?i).+\+(json|xml)",
+];
 const MAINTENANCE_STATUS: u16 = 503;
 const MAINTENANCE_BODY: &str = "The service is temporarily unavailable.\n";
 
@@ -127,10 +134,14 @@ pub(super) const fn compressor<const N: usize>(name: &'static str) -> SlotFilter
 }
 
 fn compression(settings: &Compression, encoding: Encoding, is_preferred: bool) -> Compressor {
-    let types = settings
+    let mut types: Vec<_> = settings
         .content_types
         .iter()
-        .map(|name| ValueMatch::Exact(name.to_ascii_lowercase()));
+        .map(|name| ValueMatch::Exact(name.to_ascii_lowercase()))
+        .collect();
+    if types.is_empty() {
+        types.extend(COMPRESSED_TYPES.map(|pattern| ValueMatch::Regex(pattern.to_owned())));
+    }
     Compressor {
         compressor_library: Some(match encoding {
             Encoding::Br => wire::extension("br", &Brotli::default()),
@@ -143,7 +154,8 @@ fn compression(settings: &Compression, encoding: Encoding, is_preferred: bool) -
             common_config: Some(CommonDirectionConfig {
                 min_content_length: wire::uint32(settings.min_bytes),
                 content_type_matcher: types
-                    .filter_map(|name| route_match::string_matcher(&name))
+                    .iter()
+                    .filter_map(route_match::string_matcher)
                     .collect(),
                 ..CommonDirectionConfig::default()
             }),
