@@ -218,3 +218,5 @@ def test_keys_come_from_a_backend(site, issuer):
     provider = {"issuer": issuer.url, "jwks": {"url": "http://id.auth.svc/keys", "backendRef": host}}
     site.serve(site.route("app"), policy("AuthenticationPolicy", "api", site.on_gateway(), jwt={"providers": [provider]}))
     assert [site.status("/", headers) for headers in (issuer.bearer(), {})] == [200, 401]
+    listing = site.deployment.run("get", "authenticationpolicies")
+    assert "Served" in listing.stdout.split(), listing

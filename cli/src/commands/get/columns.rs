@@ -24,7 +24,7 @@ pub(super) const ZONES: &str = "torii.io/in-zones";
 pub(super) const LIVE: &str = "torii.io/live";
 
 const ZONE: Column = column("ZONE", zone_of);
-const STATUS: Column = column("STATUS", |resource| text(&resource[LIVE]["state"]));
+pub(super) const STATUS: Column = column("STATUS", |resource| text(&resource[LIVE]["state"]));
 
 fn version(resource: &Value) -> String {
     text(&resource[LIVE]["version"])

@@ -4,6 +4,7 @@ use serde_json::Value;
 use torii_resource::edge;
 
 use super::column::{Column, abbreviate, column, items, text, wide_column};
+use super::columns::STATUS;
 
 const TARGETS: Column = column("TARGETS", |policy| {
     let target = |target: &Value| {
@@ -22,6 +23,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "AuthenticationPolicy" => {
             &const {
                 [
+                    STATUS,
                     TARGETS,
                     column("METHOD", |policy| {
                         present(policy, &["jwt", "oidc", "apiKey", "basic", "none"])
@@ -35,6 +37,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "AuthorizationPolicy" => {
             &const {
                 [
+                    STATUS,
                     TARGETS,
                     column("CHECKS", |policy| {
                         present(policy, &["sourceIPs", "allow", "external"])
@@ -45,6 +48,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "RateLimitPolicy" => {
             &const {
                 [
+                    STATUS,
                     TARGETS,
                     column("LIMIT", |policy| {
                         let spec = &policy["spec"];
@@ -91,7 +95,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                 })]
             }
         }
-        kind if edge::policy_kind(kind).is_some() => &[TARGETS],
+        kind if edge::policy_kind(kind).is_some() => &[STATUS, TARGETS],
         _ => &[],
     }
 }

@@ -1,13 +1,14 @@
-//! Adds the current state of proxies and zones to their resources, for table output only.
+//! Adds the current state of proxies, zones and edge policies to their resources, for table output only.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use torii_api_types::status::{
-    ControlPlaneRole, ReportedProxy, ReportedZone, Status, product_version,
+    ControlPlaneRole, ReportedProxy, ReportedZone, ServedState, Status, product_version,
 };
 use torii_client::{ClientError, RestClient};
 use torii_resource::Kind as _;
+use torii_resource::edge::policy_kind;
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Dataplane, Zone, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
@@ -25,7 +26,7 @@ const LIVE_KINDS: [Descriptor; 4] = [
     Zone::DESCRIPTOR,
 ];
 
-/// Sets the field [`LIVE`] of each proxy and zone. Sends no request if there are none.
+/// Sets the field [`LIVE`] of each proxy, zone and edge policy. Sends no request if there are none.
 ///
 /// # Errors
 /// Fails if a request fails.
@@ -33,6 +34,7 @@ pub(super) async fn add(
     client: &RestClient,
     found: &mut [KindResources],
 ) -> Result<(), ClientError> {
+    add_to_policies(client, found).await?;
     let with_state: Vec<&mut KindResources> = found
         .iter_mut()
         .filter(|(kind, resources)| LIVE_KINDS.contains(kind) && !resources.is_empty())
@@ -46,6 +48,33 @@ pub(super) async fn add(
             add_to_zones(client, &status, resources).await?;
         } else {
             add_to_proxies(&status, kind, resources);
+        }
+    }
+    Ok(())
+}
+
+async fn add_to_policies(
+    client: &RestClient,
+    found: &mut [KindResources],
+) -> Result<(), ClientError> {
+    let with_policies: Vec<&mut KindResources> = found
+        .iter_mut()
+        .filter(|(kind, resources)| policy_kind(kind.name).is_some() && !resources.is_empty())
+        .collect();
+    if with_policies.is_empty() {
+        return Ok(());
+    }
+    let statuses = client.resource_statuses(None).await?;
+    for (kind, policies) in with_policies {
+        let states: BTreeMap<&str, ServedState> = statuses
+            .iter()
+            .filter(|status| status.resource.kind.as_str() == kind.name)
+            .map(|status| (status.resource.name.as_str(), status.state))
+            .collect();
+        for policy in policies {
+            let name = policy["name"].as_str().unwrap_or_default();
+            let state = states.get(name).copied().unwrap_or_default();
+            policy[LIVE] = json!({ "state": state.as_str() });
         }
     }
     Ok(())
