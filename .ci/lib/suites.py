@@ -331,9 +331,9 @@ SUITES = [
         # The short form has longer lifetimes for a slow host, fewer of them, and no release build.
         "env ${SHORT:+TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=1 TORII_UNATTENDED_RELOADS=3} "
         f"{TEST} e2e docs::install::unattended:: -- --ignored --nocapture && "
-        'env TORII_UNATTENDED_FAULTS=$([ -n "$SHORT" ] && echo 4 || echo 100) '
-        f"{TEST} e2e zone_nodes::measure_ -- --ignored --nocapture --test-threads=1 && "
-        '{ [ -n "$SHORT" ] || make bench-unattended; }',
+        'if [ -z "$SHORT" ]; then make bench-unattended && '
+        'export TORII_UNATTENDED_FAULTS=100 TORII_BENCH_BINARY="$(realpath "$OUT/release/torii")"; fi && '
+        f"{TEST} e2e zone_nodes::measure_ -- --ignored --nocapture --test-threads=1",
         inputs="zone/agent common/auth zone/src/pki* zone/src/start* zone/src/proxies/token* global/src/ca_* "
         "cli/tests/e2e/docs/install* cli/tests/e2e/docs/hosts.sh docs/install/vms.md docs/install/zone-nodes.md zone/src/cluster* common/cluster",
         seconds=600,

@@ -8,9 +8,9 @@ use torii_local::LocalOptions;
 /// Timeout for every wait in a test.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Returns the path of the binary under test.
+/// Returns the path of the binary under test. Tests that measure get a release build in `TORII_BENCH_BINARY`.
 pub fn binary() -> PathBuf {
-    torii_testing::torii_binary()
+    std::env::var_os("TORII_BENCH_BINARY").map_or_else(torii_testing::torii_binary, PathBuf::from)
 }
 
 /// Returns options for a deployment with gateways. The test must declare `needs Envoy`.
