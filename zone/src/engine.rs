@@ -170,6 +170,7 @@ impl Engine {
             status: status_rx,
             resolved_statuses: resolved_statuses_rx,
             traffic_health: engine.traffic_health.clone(),
+            unknown_keys: watch::Sender::new(()),
         };
         (engine, handle)
     }

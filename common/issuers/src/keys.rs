@@ -14,6 +14,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep, sleep_until};
 use torii_resource::edge::{
     AuthenticationPolicy, IssuerMetadata, IssuerRequest, PolicySpec, credentials, values,
@@ -30,6 +31,8 @@ use crate::{HttpClient, HttpError, IssuerContext};
 
 const ACTOR: &str = "reconciler issuer-keys";
 const FETCH_INTERVAL: Duration = Duration::from_secs(30);
+/// Any client can send an unknown key ID, so an issuer gets at most this many fetches per interval.
+const MAX_FETCHES_PER_INTERVAL: u32 = 6;
 /// Upper bound of the first delay after a failure. It doubles up to [`FETCH_INTERVAL`].
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The limit is not shared, because the slow issuers of one namespace would delay the others.
@@ -52,12 +55,13 @@ const WATCHED_KINDS: [&str; 6] = [
 /// What to fetch, and the certificates of its `caRef` if they exist.
 type Job = (IssuerRequest, Option<String>);
 
-/// Keeps the zone's [`IssuerMetadata`] up to date until the store stops.
-pub async fn run(context: IssuerContext) {
-    run_with_interval(context, FETCH_INTERVAL).await;
+/// Keeps the zone's [`IssuerMetadata`] up to date until the store stops. A change of `unknown_keys`
+/// brings the next fetches forward.
+pub async fn run(context: IssuerContext, unknown_keys: Receiver<()>) {
+    run_with_interval(context, FETCH_INTERVAL, unknown_keys).await;
 }
 
-async fn run_with_interval(context: IssuerContext, interval: Duration) {
+async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_keys: Receiver<()>) {
     let store = &context.store;
     let limit = GroupLimit::new(MAX_FETCHES_PER_NAMESPACE);
     let mut workers = Workers::new();
@@ -82,7 +86,13 @@ async fn run_with_interval(context: IssuerContext, interval: Duration) {
         let unused: Vec<_> = unused.map(|own| own.key.clone()).collect();
         drop(view);
         workers.sync(jobs, |job| {
-            keep_current(context.clone(), limit.clone(), job, interval)
+            keep_current(
+                context.clone(),
+                limit.clone(),
+                job,
+                interval,
+                unknown_keys.clone(),
+            )
         });
         let deleted = context.update(ACTOR, |view| {
             let stored = unused.iter().filter_map(|key| view.get(key));
@@ -123,7 +133,13 @@ fn jobs(view: &View) -> BTreeMap<ResourceKey, Job> {
     jobs.collect()
 }
 
-async fn keep_current(context: IssuerContext, limit: GroupLimit, job: Job, interval: Duration) {
+async fn keep_current(
+    context: IssuerContext,
+    limit: GroupLimit,
+    job: Job,
+    interval: Duration,
+    mut unknown_keys: Receiver<()>,
+) {
     let (request, ca) = job;
     // The resolver reports the missing ConfigMap.
     if request.ca.is_some() && ca.is_none() {
@@ -137,6 +153,7 @@ async fn keep_current(context: IssuerContext, limit: GroupLimit, job: Job, inter
     let mut backoff = Backoff::new(RETRY_DELAY.min(interval), interval);
     let mut last_success = None;
     loop {
+        unknown_keys.mark_unchanged();
         let permit = limit.enter(&request.namespace).await;
         let fetched = match (&request.server, &client) {
             (Some(target), _) => {
@@ -172,10 +189,19 @@ async fn keep_current(context: IssuerContext, limit: GroupLimit, job: Job, inter
         if fetched.is_ok() && stored.is_ok() {
             last_success = Some(now);
             backoff.reset();
-            sleep(interval).await;
+            wait_for_next_fetch(interval, &mut unknown_keys).await;
         } else {
             backoff.wait().await;
         }
+    }
+}
+
+async fn wait_for_next_fetch(interval: Duration, unknown_keys: &mut Receiver<()>) {
+    let due = Instant::now() + interval;
+    sleep(interval / MAX_FETCHES_PER_INTERVAL).await;
+    tokio::select! {
+        Ok(()) = unknown_keys.changed() => {}
+        () = sleep_until(due) => {}
     }
 }
 

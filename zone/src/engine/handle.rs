@@ -25,6 +25,8 @@ pub(crate) struct EngineHandle {
     pub(crate) overlay: StoreOverlay,
     /// Where the engine reads the problems that traffic reports show.
     pub(crate) traffic_health: TrafficHealth,
+    /// Changes when a proxy reports a token whose key it lacks.
+    pub(crate) unknown_keys: watch::Sender<()>,
 }
 
 /// A request to the engine.

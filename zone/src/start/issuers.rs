@@ -22,7 +22,8 @@ pub(super) fn spawn(tasks: &Tasks, zone: &KdsClient, reconcile_status: Reconcile
         tenant_networks: zone.config.tenant_networks.clone(),
         metadata_updates: last_known_good::metadata_updates,
     };
-    tasks.spawn_loop("issuer keys", keys::run(context.clone()));
+    let unknown_keys = zone.engine.unknown_keys.subscribe();
+    tasks.spawn_loop("issuer keys", keys::run(context.clone(), unknown_keys));
     let statuses = zone.gateway_api.published();
     let controller = acme::run(context, reconcile_status, move |name| {
         let id = ApiObjectId {

@@ -62,6 +62,9 @@ impl ProxyTrafficService {
             let checked = check_counts(&report);
             health.record_report(&id, checked.is_ok());
             checked.map_err(Status::invalid_argument)?;
+            if report.has_unknown_key {
+                self.admission.engine.unknown_keys.send_replace(());
+            }
             if report.overloaded {
                 health.record_overload(&id);
             }

@@ -130,7 +130,8 @@ impl Zone {
     }
 
     fn start_fetcher(&self) -> AbortOnDropHandle<()> {
-        let fetcher = run_with_interval(self.0.clone(), Duration::from_millis(20));
+        let (_, unknown_keys) = tokio::sync::watch::channel(());
+        let fetcher = run_with_interval(self.0.clone(), Duration::from_millis(20), unknown_keys);
         AbortOnDropHandle::new(tokio::spawn(fetcher))
     }
 
@@ -160,6 +161,17 @@ impl Zone {
         holds: fn(&IssuerMetadata) -> bool,
     ) -> IssuerMetadata {
         eventually(|| self.metadata(policy).filter(holds)).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unknown_key_brings_only_next_fetch_forward() {
+    let (reports, mut unknown_keys) = tokio::sync::watch::channel(());
+    reports.send_replace(());
+    for seconds in [5, 30] {
+        let start = Instant::now();
+        wait_for_next_fetch(FETCH_INTERVAL, &mut unknown_keys).await;
+        assert_eq!(start.elapsed().as_secs(), seconds);
     }
 }
 

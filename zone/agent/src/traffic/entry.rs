@@ -27,6 +27,8 @@ const DENIALS: [&str; 6] = [
     "ext_authz_denied",
     "oauth.missing_credentials",
 ];
+/// The start of the details for a token whose key ID is not in the key set.
+const UNKNOWN_KEY: &str = "jwt_authn_access_denied{Jwks_doesn't_have_key";
 /// The details with which Envoy reports that a service of a policy failed.
 const POLICY_FAILURES: [&str; 3] = ["ext_authz_error", "ext_authz_invalid", "rate_limiter_error"];
 
@@ -37,6 +39,7 @@ pub(super) struct TrafficEntry<'a> {
     pub(super) series: &'a str,
     /// The method, host and path, which are also split later. Empty if the line has none.
     pub(super) sample: &'a str,
+    pub(super) has_unknown_key: bool,
     pub(super) outcome: Outcome,
     /// Set for the outcomes `ServerError` and `Failed`.
     pub(super) cause: Option<FailureCause>,
@@ -74,6 +77,7 @@ impl<'a> TrafficEntry<'a> {
         Some(Self {
             series,
             sample,
+            has_unknown_key: details.starts_with(UNKNOWN_KEY),
             outcome,
             cause,
             duration_us: duration.parse().ok().filter(|_| status != "101"),

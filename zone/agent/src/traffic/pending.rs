@@ -32,6 +32,7 @@ struct TrafficBatch {
 struct PendingSeries {
     counted: ProxySeries,
     requests: u64,
+    has_unknown_key: bool,
     /// The [`TrafficEntry::sample`] of one of the requests. Each is equally likely.
     sample: String,
 }
@@ -55,6 +56,7 @@ impl PendingTraffic {
         });
         let add_to = |pending: &mut PendingSeries| {
             pending.requests += 1;
+            pending.has_unknown_key |= entry.has_unknown_key;
             if !entry.sample.is_empty() && rand::random_range(0..pending.requests) == 0 {
                 entry.sample.clone_into(&mut pending.sample);
             }
@@ -88,6 +90,7 @@ impl PendingTraffic {
     /// Removes and returns the counts, unless there are none.
     pub(super) fn take(&self) -> Option<ProxyTrafficReport> {
         let batch = self.lock().take()?;
+        let has_unknown_key = batch.series.values().any(|series| series.has_unknown_key);
         let series = batch.series.into_iter().map(|(key, pending)| {
             let (port, cluster, route) = split_series(&key);
             ProxySeries {
@@ -99,6 +102,7 @@ impl PendingTraffic {
             }
         });
         Some(ProxyTrafficReport {
+            has_unknown_key,
             node: Vec::new(),
             overloaded: false,
             series: series.collect(),
