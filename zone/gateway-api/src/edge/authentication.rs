@@ -184,8 +184,16 @@ impl PolicyReader<'_, '_> {
             COOKIE_KEY_CONTEXT,
             format!("{policy} {client_secret}").as_bytes(),
         );
+        let mut sent_id = oidc.client_id.clone();
+        let mut sent_secret = client_secret.to_owned();
+        // The provider form-decodes both (RFC 6749 §2.3.1), but Envoy does not encode them. It also
+        // copies the ID into URLs as it is.
+        if issuer.needs_basic_auth {
+            sent_id = escape(&sent_id, "%+: &#");
+            sent_secret = escape(&sent_secret, "%+:");
+        }
         let values = [
-            ("client", client_secret.to_owned()),
+            ("client", sent_secret),
             ("cookies", blake3::Hash::from(cookie_key).to_string()),
         ];
         let secrets = values.map(|(purpose, value)| {
@@ -204,7 +212,7 @@ impl PolicyReader<'_, '_> {
             .filter(|scope| *scope != "openid")
             .cloned();
         let login = ir::Login {
-            client_id: oidc.client_id.clone(),
+            client_id: sent_id,
             client_secret: secrets[0].0.clone(),
             cookie_key: secrets[1].0.clone(),
             cookie_prefix: format!("torii-{}", &blake3::hash(policy.as_bytes()).to_hex()[..8]),
@@ -290,6 +298,16 @@ impl PolicyReader<'_, '_> {
             user_header: user_header(basic),
         })
     }
+}
+
+/// Percent-encodes only the ASCII characters in `special`, which must start with `%`. Other text thus
+/// also works at a provider that does not decode.
+fn escape(text: &str, special: &str) -> String {
+    let mut escaped = text.to_owned();
+    for byte in special.bytes() {
+        escaped = escaped.replace(char::from(byte), &format!("%{byte:02X}"));
+    }
+    escaped
 }
 
 fn client_header(keys: &spec::ApiKeyAuthentication) -> String {
