@@ -206,10 +206,7 @@ fn evaluate_request<'a>(
     let own_reply = challenge
         .or_else(|| Some(health?.reply(gateway, |_, _| false)))
         .or_else(|| normalize::reject_ambiguous_path(host, &headers));
-    let login = host
-        .login_paths()
-        .get(query::without(&headers.path))
-        .copied();
+    let login = host.login_paths().remove(query::without(&headers.path));
     let has_own_route = own_reply.is_some() || login.is_some() || host.fallback.is_some();
     let route = if has_own_route {
         None
@@ -233,6 +230,7 @@ fn evaluate_request<'a>(
             .flat_map(|route| crate::other_policies::notes(&route.rule)),
     );
     let policies = login
+        .as_ref()
         .or_else(|| route.map(|route| &route.rule.policies))
         .unwrap_or(&host.policies);
     let check = PolicyCheck {

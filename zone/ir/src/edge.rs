@@ -123,7 +123,7 @@ impl HttpPolicies {
 impl VirtualHost {
     /// Returns the callback and logout paths of the logins on this host, each with the policies that
     /// serve it before any route. Of two logins with the same path, the listener's or the first wins.
-    pub fn login_paths(&self) -> BTreeMap<&str, &Arc<HttpPolicies>> {
+    pub fn login_paths(&self) -> BTreeMap<&str, Arc<HttpPolicies>> {
         let all = [&self.policies]
             .into_iter()
             .chain(self.routes.iter().map(|route| &route.rule.policies));
@@ -131,11 +131,32 @@ impl VirtualHost {
         for (login, policies) in all.filter_map(|policies| Some((policies.login()?, policies))) {
             for path in [&login.callback_path, &login.logout_path] {
                 if !paths.contains_key(path.as_str()) && self.may_serve(policies, path) {
-                    paths.insert(path.as_str(), policies);
+                    paths.insert(path.as_str(), self.login_policies(policies));
                 }
             }
         }
         paths
+    }
+
+    /// Returns the login of `protected`, with the listener's policies that act before it. A restriction
+    /// from which one of the login's routes is exempt must not keep that route's users from logging in.
+    fn login_policies(&self, protected: &HttpPolicies) -> Arc<HttpPolicies> {
+        let mut policies = HttpPolicies {
+            authentication: protected.authentication.clone(),
+            ..HttpPolicies::clone(&self.policies)
+        };
+        for route in &self.routes {
+            let of_route = &route.rule.policies;
+            if of_route.authentication == protected.authentication {
+                policies
+                    .addresses
+                    .retain(|rule| of_route.addresses.contains(rule));
+                policies
+                    .shared_rate_limits
+                    .retain(|limit| of_route.shared_rate_limits.contains(limit));
+            }
+        }
+        Arc::new(policies)
     }
 
     /// Returns whether the login of `policies` may serve a path. That of a route takes nothing from another

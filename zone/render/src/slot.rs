@@ -277,3 +277,15 @@ pub(crate) fn configs(policies: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies
     });
     changed.collect()
 }
+
+/// Returns [`configs`] for a callback or logout path, where the login answers before a token is checked.
+pub(crate) fn login_configs(
+    policies: &Arc<HttpPolicies>,
+    inherited: &Arc<HttpPolicies>,
+) -> Configs {
+    let mut all = configs(policies, inherited);
+    all.retain(|(name, _)| {
+        name.strip_prefix(FILTER_PREFIX) != Some(authentication::CREDENTIALS.name)
+    });
+    all
+}

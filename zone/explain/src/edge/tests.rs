@@ -1,3 +1,5 @@
+mod authentication;
+
 use torii_api_types::explain::{Explanation, GatewayRequest, RequestOutcome};
 use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::edge::{Guards, PathGuard, header_alias};

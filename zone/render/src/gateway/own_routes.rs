@@ -16,18 +16,16 @@ use torii_proto::envoy::extensions::formatter::cel::v3::Cel;
 
 use crate::{filter_config, header, route_match, slot, wire};
 
-pub(super) fn for_host(
-    table: &str,
-    host: &ir::VirtualHost,
-    shared: &slot::SharedValues,
-) -> impl Iterator<Item = Route> {
+pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
     let challenges = host
         .challenges
         .iter()
         .map(|(name, own)| challenge(host, name, own));
     // The login filter answers. Without these, the code would go to the backend of a broader route.
-    let logins = host.login_paths().into_iter().map(|(path, policies)| {
-        let mut route = Route {
+    let logins = host
+        .login_paths()
+        .into_iter()
+        .map(|(path, policies)| Route {
             name: "login".to_owned(),
             r#match: Some(RouteMatch {
                 path_specifier: Some(PathSpecifier::Path(path.to_owned())),
@@ -37,14 +35,11 @@ pub(super) fn for_host(
                 status: 404,
                 ..DirectResponseAction::default()
             })),
-            typed_per_filter_config: slot::configs(policies, &host.policies)
+            typed_per_filter_config: slot::login_configs(&policies, &host.policies)
                 .into_iter()
                 .collect(),
             ..Route::default()
-        };
-        shared.mark(policies, &mut route);
-        route
-    });
+        });
     let health = host.health.iter().flat_map(move |endpoint| {
         let hostnames = endpoint.by_specificity().into_iter();
         hostnames.map(move |(name, condition)| health(table, host, endpoint, name, condition))

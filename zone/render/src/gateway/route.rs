@@ -70,7 +70,7 @@ pub(super) fn encode_host_head(
         typed_per_filter_config: filters::for_host(host).chain(health).collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
-        routes: own_routes::for_host(table, host, context.shared)
+        routes: own_routes::for_host(table, host)
             .chain(host.fallback.map(fallback_route))
             .collect(),
         request_headers_to_add: header::options(&host.request.values),
