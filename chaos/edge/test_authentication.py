@@ -147,13 +147,14 @@ def serve_login(site, **fields):
 
 
 def test_login_with_large_token_needs_one_token_request(site, page, token_requests):
-    serve_login(site, scopes=["large"], claimToHeaders=[{"claim": ["sub"], "header": "x-user"}])
+    serve_login(site, scopes=["large"], forwardIDToken=True, claimToHeaders=[{"claim": ["sub"], "header": "x-user"}])
     before = token_requests()
     for _ in range(10):
         received = page.goto("https://shop.example.com/admin/orders?page=2").json()
         assert (received["path"], received["headers"]["x-user"]) == ("/admin/orders?page=2", "jo")
     assert page.url == "https://shop.example.com/admin/orders?page=2"
     assert len(received["headers"]["x-id-token"]) > 11_000
+    assert "torii-" not in received["headers"].get("cookie", "")
     assert token_requests() == before + 1
     assert not [own for own in site.deployment.app.requests if "code=" in own["path"]]
 

@@ -22,6 +22,8 @@ pub(super) const BACKEND: GatewayCost = config(40 << 10);
 const MATCH: GatewayCost = config(2_560);
 /// A filter or policy of one match, without its values.
 const FILTER: GatewayCost = config(3 << 10);
+/// A Lua filter of an AuthenticationPolicy, without the VM that all share.
+const SCRIPT: GatewayCost = config(24 << 10);
 const LIST_ITEM: GatewayCost = config(576);
 /// The most that a route lists to remove the spellings of one header with `_` (decision 052).
 const HEADER_ALIASES: GatewayCost = config(8 << 10);
@@ -346,6 +348,8 @@ impl PolicyCost {
             PolicySpec::Authentication(policy) => {
                 self.restricts = policy.none.is_none();
                 self.has_exceptions |= policy.overridable;
+                let scripts = usize::from(policy.oidc.is_some());
+                self.per_match = self.per_match.plus(SCRIPT.times(scripts));
                 for request in policy.issuer_requests(resource) {
                     let name = request.name().resource_name();
                     self.data

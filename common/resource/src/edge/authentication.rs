@@ -1,5 +1,7 @@
 //! AuthenticationPolicy, and what a zone keeps of the issuers that such policies name.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +14,18 @@ use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
 use crate::meta::Resource;
 use crate::validation::FieldChecker;
+
+/// The parameters of an authorization request on which the gateway's flow depends.
+const FLOW_PARAMETERS: [&str; 8] = [
+    "client_id",
+    "code_challenge",
+    "code_challenge_method",
+    "redirect_uri",
+    "response_mode",
+    "response_type",
+    "scope",
+    "state",
+];
 
 /// Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and `none`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -115,6 +129,19 @@ pub struct OidcAuthentication {
     pub refresh: Option<bool>,
     /// Whether backends receive the access token as `Authorization: Bearer`. Defaults to false.
     pub forward_access_token: bool,
+    /// Whether backends and authorization services receive the ID token in `x-id-token`. Defaults to false.
+    #[serde(rename = "forwardIDToken", skip_serializing_if = "std::ops::Not::not")]
+    pub forward_id_token: bool,
+    /// Where the provider sends the browser after a logout. It must be registered there. By default, the
+    /// provider shows its own page.
+    #[serde(
+        rename = "postLogoutRedirectURL",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub post_logout_redirect_url: Option<String>,
+    /// Additional parameters of the authorization request, such as `prompt: consent`. At most 16.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub authorization_parameters: BTreeMap<String, String>,
     /// Claims of the ID token that backends receive as headers.
     pub claim_to_headers: Vec<ClaimHeader>,
     /// A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the system's CAs.
@@ -305,6 +332,29 @@ impl OidcAuthentication {
             checker.printable("", scope);
             checker.reject_if(scope.contains(' '), "", "must be one scope");
         });
+        checker.optional(
+            "postLogoutRedirectURL",
+            self.post_logout_redirect_url.as_deref(),
+            |url, checker| {
+                checker.printable("", url);
+                checker.reject_if_some("", secure_url(url).err());
+            },
+        );
+        let field = "authorizationParameters";
+        checker.reject_if(
+            self.authorization_parameters.len() > 16,
+            field,
+            "must have at most 16 entries",
+        );
+        for (name, value) in &self.authorization_parameters {
+            checker.printable(field, name);
+            checker.printable(field, value);
+            checker.reject_if(
+                FLOW_PARAMETERS.contains(&name.as_str()),
+                field,
+                format_args!("has {name}, which the gateway decides: remove it"),
+            );
+        }
         checker.literal_path("callbackPath", self.callback_path.as_deref());
         checker.literal_path("logoutPath", self.logout_path.as_deref());
         checker.reject_if(

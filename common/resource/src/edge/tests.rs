@@ -15,6 +15,8 @@ const HASH: &str = "$2y$05$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234
 const INVALID: &str = r"
 AuthenticationPolicy spec {}
 AuthenticationPolicy spec {none: {}, basic: {secretRef: {name: a}}}
+AuthenticationPolicy spec.oidc.authorizationParameters {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, authorizationParameters: {state: a}}}
+AuthenticationPolicy spec.oidc.postLogoutRedirectURL {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, postLogoutRedirectURL: /a}}
 AuthenticationPolicy spec.jwt.providers {jwt: {}}
 AuthenticationPolicy spec.jwt.providers[0].issuer {jwt: {providers: [{issuer: 'http://id.example'}]}}
 AuthenticationPolicy spec.jwt.providers[0].jwks.url {jwt: {providers: [{issuer: a, jwks: {url: 'file:///etc/passwd'}}]}}

@@ -82,6 +82,7 @@ impl PolicyReader<'_, '_> {
                 .then(|| IssuerMetadata {
                     authorization_endpoint: Some(issuer.clone()),
                     token_endpoint: Some(issuer.clone()),
+                    end_session_endpoint: Some(issuer.clone()),
                     ..IssuerMetadata::default()
                 });
             return assumed.ok_or_else(|| {
@@ -161,10 +162,13 @@ impl PolicyReader<'_, '_> {
                 ))
             })
         };
-        let login_url = url(
+        let mut login_url = url(
             "authorization_endpoint",
             issuer.authorization_endpoint.as_deref(),
         )?;
+        for (name, value) in &oidc.authorization_parameters {
+            login_url.query_pairs_mut().append_pair(name, value);
+        }
         let token_url = url("token_endpoint", issuer.token_endpoint.as_deref())?;
         // A shared proxy posts to it, and has its admin API on a loopback address.
         if spec::is_tenant(self.resource) && token_url.scheme() != "https" {
@@ -220,6 +224,7 @@ impl PolicyReader<'_, '_> {
             token_endpoint: token_url.to_string(),
             token_cluster: format!("{POLICY_PREFIX}login:{policy}").into(),
             end_session_endpoint: logout_url.map(String::from),
+            post_logout_url: oidc.post_logout_redirect_url.clone(),
             needs_basic_auth: issuer.needs_basic_auth,
             scopes: ["openid".to_owned()].into_iter().chain(others).collect(),
             callback_path: oidc.callback().to_owned(),
@@ -233,7 +238,7 @@ impl PolicyReader<'_, '_> {
                     keys: SecretString::new(issuer.keys.unwrap_or_default()),
                 }],
                 claim_headers: claim_headers(&oidc.claim_to_headers),
-                removes_token: false,
+                removes_token: !oidc.forward_id_token,
             },
         };
         let needs = LoginNeeds {

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::ranges;
 use crate::{Duration, SecretName, SecretString, Source, is_default};
 
-/// The header in which a login passes the ID token to its verification, and to backends.
+/// The header in which a login passes the ID token to its verification, and to backends that ask for it.
 pub const ID_TOKEN_HEADER: &str = "x-id-token";
 
 /// A condition on the client's address. IPv4 ranges also cover their IPv4-mapped form.
@@ -153,6 +153,9 @@ pub struct Login {
     #[serde(skip)]
     #[serde(skip_serializing_if = "is_default")]
     pub end_session_endpoint: Option<String>,
+    /// Where the provider sends the browser after that.
+    #[serde(skip_serializing_if = "is_default")]
+    pub post_logout_url: Option<String>,
     /// Whether the client secret goes into the Authorization header instead of the body.
     #[serde(skip)]
     #[serde(skip_serializing_if = "is_default")]

@@ -50,6 +50,9 @@ cases:
           logoutPath: /b
           refresh: false
           forwardAccessToken: true
+          forwardIDToken: true
+          postLogoutRedirectURL: https://a.example/a
+          authorizationParameters: {prompt: consent}
           claimToHeaders: *claims
           caRef: {name: ca}
   - *keys

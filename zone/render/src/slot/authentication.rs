@@ -1,5 +1,7 @@
 //! The filters that check credentials.
 
+mod scripts;
+
 use std::collections::BTreeSet;
 
 use prost::Message as _;
@@ -35,7 +37,7 @@ use torii_proto::envoy::extensions::filters::http::oauth2::v3::o_auth2_credentia
 };
 use torii_proto::envoy::extensions::filters::http::oauth2::v3::{
     CookieConfig, CookieConfigs, OAuth2, OAuth2Config, OAuth2Credentials, OAuth2PerRoute,
-    OAuth2TokenForwarding,
+    OAuth2TokenForwarding, PostLogoutRedirectUri, post_logout_redirect_uri,
 };
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::matcher::v3::PathMatcher;
@@ -87,9 +89,10 @@ pub(super) fn check(policy: &Authentication) -> OnMatch {
         AuthenticationMethod::Jwt(token) => {
             composite::execute(&jwt(token, "authorization", &["Bearer ", "bearer "]))
         }
-        AuthenticationMethod::Oidc(login) => {
-            composite::execute(&jwt(&login.id_token, ID_TOKEN_HEADER, &[""]))
-        }
+        AuthenticationMethod::Oidc(login) => composite::execute_all(vec![
+            scripts::session(login),
+            wire::extension("filter", &jwt(&login.id_token, ID_TOKEN_HEADER, &[""])),
+        ]),
         AuthenticationMethod::ApiKey(keys) => composite::execute(&api_keys(keys)),
         AuthenticationMethod::Basic(passwords) => composite::execute(&basic(passwords)),
     }
@@ -264,6 +267,11 @@ fn login(login: &Login, pass_through_matcher: Vec<HeaderMatcher>) -> Any {
     } else {
         AuthType::UrlEncodedBody
     };
+    // By default Envoy sends the host's root, which providers refuse unless it is registered.
+    let after_logout = match &login.post_logout_url {
+        Some(url) => post_logout_redirect_uri::Config::Uri(url.replace('%', "%%")),
+        None => post_logout_redirect_uri::Config::Disabled(true),
+    };
     let mut config = OAuth2Config {
         token_endpoint: Some(access::http_uri(
             &login.token_endpoint,
@@ -272,6 +280,11 @@ fn login(login: &Login, pass_through_matcher: Vec<HeaderMatcher>) -> Any {
         )),
         authorization_endpoint: login.authorization_endpoint.clone(),
         end_session_endpoint: login.end_session_endpoint.clone().unwrap_or_default(),
+        post_logout_redirect_uri: login.end_session_endpoint.is_some().then_some(
+            PostLogoutRedirectUri {
+                config: Some(after_logout),
+            },
+        ),
         credentials: Some(OAuth2Credentials {
             client_id: login.client_id.clone(),
             token_secret: Some(sds_secret_config(&login.client_secret)),

@@ -1,0 +1,59 @@
+//! The Lua filters that do what Envoy's own cannot (decision 053). None of them admits a request.
+
+use torii_ir::edge::{ID_TOKEN_HEADER, Login};
+use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
+use torii_proto::envoy::extensions::filters::http::lua::v3::Lua;
+use torii_proto::envoy::google::protobuf::value::Kind;
+use torii_proto::envoy::google::protobuf::{BoolValue, Struct, Value};
+
+use super::CLAIMS_NAMESPACE;
+use crate::wire;
+
+/// Field number of `Lua.shared_vm_id`, which is newer than the published descriptors.
+const SHARED_VM_FIELD: u32 = 9;
+/// A Lua pattern for the [`Login::cookie_prefix`] of any login.
+const LOGIN_COOKIE: &str = "^torii%-%x%x%x%x%x%x%x%x%-";
+
+/// Returns the filter that goes before the verification of a login's ID token.
+pub(super) fn session(login: &Login) -> TypedExtensionConfig {
+    let constants = format!("local CLAIMS, ID_TOKEN = '{CLAIMS_NAMESPACE}', '{ID_TOKEN_HEADER}'");
+    let context = object(vec![("prefix", text(&login.cookie_prefix))]);
+    filter(&constants, include_str!("session.lua"), context)
+}
+
+fn text(value: &str) -> Kind {
+    Kind::StringValue(value.to_owned())
+}
+
+fn object(fields: Vec<(&str, Kind)>) -> Struct {
+    let mut object = Struct::default();
+    for (name, kind) in fields {
+        object
+            .fields
+            .insert(name.to_owned(), Value { kind: Some(kind) });
+    }
+    object
+}
+
+/// A policy's values are only in `context`, so they are never code, and all routes share one VM.
+fn filter(constants: &str, script: &str, context: Struct) -> TypedExtensionConfig {
+    let mut source = format!("{constants} local LOGIN_COOKIE = '{LOGIN_COOKIE}'");
+    for line in script.lines().map(str::trim) {
+        if !line.is_empty() && !line.starts_with("--") {
+            source.push(' ');
+            source.push_str(line);
+        }
+    }
+    let mut config = wire::any(&Lua {
+        default_source_code: wire::inline(&source),
+        filter_context: Some(context),
+        // The changed request could match another route, whose policies have not run.
+        clear_route_cache: Some(BoolValue { value: false }),
+        ..Lua::default()
+    });
+    wire::append(&mut config.value, SHARED_VM_FIELD, b"torii");
+    TypedExtensionConfig {
+        name: "script".to_owned(),
+        typed_config: Some(config),
+    }
+}
