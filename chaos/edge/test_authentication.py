@@ -25,12 +25,14 @@ def check_tokens(status, issuer):
     tokens = [
         issuer.bearer(),
         issuer.bearer("bearer"),
+        issuer.bearer("bEAREr"),
+        issuer.bearer("BEARER"),
         {},
         issuer.bearer(exp=int(time.time()) - 120),
         issuer.bearer(exp=None),
         issuer.bearer(aud="other"),
     ]
-    assert [status(token) for token in tokens] == [200, 200, 401, 401, 401, 403]
+    assert [status(token) for token in tokens] == [200, 200, 200, 200, 401, 401, 401, 403]
 
 
 def test_only_valid_tokens_pass(site, issuer):

@@ -404,6 +404,6 @@ impl Search<'_> {
 pub(crate) fn missing_checks(policy: &Restriction, others: &[&Restriction]) -> Vec<&'static str> {
     let checks = policy.checks.iter().copied();
     checks
-        .filter(|check| others.iter().all(|other| !other.checks.contains(check)))
+        .filter(|check| others.iter().all(|other| !other.covers(check)))
         .collect()
 }

@@ -19,6 +19,8 @@ pub const RESTRICTION_KINDS: [&str; 5] = [
     "RateLimitPolicy",
 ];
 pub(crate) const AUTHENTICATION: &str = "AuthenticationPolicy";
+const CREDENTIALS: &str = "authentication";
+const CREDENTIALS_OR_ADDRESS: &str = "authentication outside some addresses";
 
 #[derive(Debug)]
 pub(crate) struct Restriction {
@@ -68,6 +70,12 @@ impl Restriction {
         &self.meta.key
     }
 
+    /// Returns whether it makes this check or a stricter one.
+    pub(crate) fn covers(&self, check: &str) -> bool {
+        self.checks.contains(check)
+            || check == CREDENTIALS_OR_ADDRESS && self.checks.contains(CREDENTIALS)
+    }
+
     pub(crate) fn confirmation(&self) -> Option<&str> {
         self.resource.label(label::ALLOW_UNPROTECTED)
     }
@@ -100,7 +108,15 @@ impl Restriction {
 
 fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
     let all = match spec {
-        Some(PolicySpec::Authentication(policy)) => vec![(policy.none.is_none(), "authentication")],
+        Some(PolicySpec::Authentication(policy))
+            if policy
+                .any_of
+                .iter()
+                .any(|method| !method.source_ips.is_empty()) =>
+        {
+            vec![(true, CREDENTIALS_OR_ADDRESS)]
+        }
+        Some(PolicySpec::Authentication(policy)) => vec![(policy.none.is_none(), CREDENTIALS)],
         Some(PolicySpec::Authorization(policy)) => vec![
             // A list of denied addresses does not replace a list of allowed ones.
             match &policy.source_ips {

@@ -26,9 +26,9 @@ use crate::violation::Violations;
 
 pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount};
 pub use authentication::{
-    ApiKeyAuthentication, ApiKeySource, AuthenticationPolicy, BasicAuthentication, ClaimHeader,
-    IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider, NoAuthentication,
-    OidcAuthentication,
+    ApiKeyAuthentication, AuthenticationMethod, AuthenticationPolicy, BasicAuthentication,
+    ClaimHeader, CredentialSource, IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider,
+    NoAuthentication, OidcAuthentication,
 };
 pub use authorization::{
     AllowRule, AuthorizationPolicy, CertificateRule, ClaimRule, ExternalAuthFilter,

@@ -133,12 +133,16 @@ impl<'a> PolicyNode<'a> {
                 ));
             }
             Self::BodyLimit(_) => "body limit",
-            Self::Authentication(own) => match own.method {
-                AuthenticationMethod::Jwt(_) => "JWT",
-                AuthenticationMethod::Oidc(_) => "login",
-                AuthenticationMethod::ApiKey(_) => "API key",
-                AuthenticationMethod::Basic(_) => "password",
-            },
+            Self::Authentication(policy) => {
+                let labels = policy.methods.iter().map(|method| match method {
+                    AuthenticationMethod::Jwt(_) => "JWT",
+                    AuthenticationMethod::Oidc(_) => "login",
+                    AuthenticationMethod::ApiKey(_) => "API key",
+                    AuthenticationMethod::Basic(_) => "password",
+                    AuthenticationMethod::Addresses(_) => "address",
+                });
+                return Some(list(labels, " or "));
+            }
             Self::External(_) => "authorization service",
             Self::Identity(_) => "identity rule",
             Self::Maintenance(..) => "maintenance",
@@ -180,7 +184,7 @@ impl<'a> PolicyNode<'a> {
             ),
             Self::RateLimit(limit) => describe_limit(limit),
             Self::BodyLimit(limit) => format!("limits the body to {} bytes", limit.value),
-            Self::Authentication(own) => describe_authentication(&own.method),
+            Self::Authentication(policy) => describe_authentication(policy),
             Self::External(service) => {
                 let failure = if service.fails_open {
                     "pass"
@@ -309,25 +313,43 @@ fn describe_limit(limit: &SharedRateLimit) -> String {
     )
 }
 
-fn describe_authentication(method: &AuthenticationMethod) -> String {
+fn describe_authentication(policy: &Authentication) -> String {
+    let methods = list(policy.methods.iter().map(describe_method), ", or ");
+    if policy.unenforced.is_empty() {
+        return format!("requires {methods}");
+    }
+    format!(
+        "requires {methods}; {} cannot be enforced",
+        list(&policy.unenforced, " and ")
+    )
+}
+
+fn describe_method(method: &AuthenticationMethod) -> String {
     let providers = method
         .token()
         .into_iter()
         .flat_map(|token| &token.providers);
     let issuers = list(providers.map(|provider| &provider.issuer), " or ");
+    let locations = method.locations();
+    let names = locations.iter().map(|place| match place {
+        KeyLocation::Header(name) => format!("header {name}"),
+        KeyLocation::Query(name) => format!("query parameter {name}"),
+        KeyLocation::Cookie(name) => format!("cookie {name}"),
+    });
+    let places = list(names, " or ");
+    let has_scheme = locations
+        .iter()
+        .all(|place| !method.scheme(place).is_empty());
     match method {
-        AuthenticationMethod::Jwt(_) => format!("requires a bearer token from {issuers}"),
-        AuthenticationMethod::Oidc(_) => format!("requires a login at {issuers}"),
-        AuthenticationMethod::Basic(own) => {
-            format!("requires a user and password of the realm {}", own.realm)
+        AuthenticationMethod::Jwt(_) if has_scheme => format!("a bearer token from {issuers}"),
+        AuthenticationMethod::Jwt(_) => format!("a token from {issuers} in the {places}"),
+        AuthenticationMethod::Oidc(_) => format!("a login at {issuers}"),
+        AuthenticationMethod::Basic(passwords) => {
+            format!("a user and password of the realm {}", passwords.realm)
         }
-        AuthenticationMethod::ApiKey(own) => {
-            let places = own.locations.iter().map(|place| match place {
-                KeyLocation::Header(name) => format!("header {name}"),
-                KeyLocation::Query(name) => format!("query parameter {name}"),
-                KeyLocation::Cookie(name) => format!("cookie {name}"),
-            });
-            format!("requires an API key in the {}", list(places, " or "))
+        AuthenticationMethod::ApiKey(_) => format!("an API key in the {places}"),
+        AuthenticationMethod::Addresses(rule) => {
+            format!("an address in {}", list(&rule.allow, ", "))
         }
     }
 }

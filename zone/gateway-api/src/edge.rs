@@ -16,7 +16,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use torii_ir::edge::{
     AddressRule, Authentication, Challenges, ClientSettings, Compression, DirectResponse,
-    ErrorPages, ExternalAuthorization, IdentityRule, Maintenance, SessionPersistence,
+    ErrorPages, ExternalAuthorization, IdentityRule, KeyLocation, Maintenance, SessionPersistence,
     SharedRateLimit,
 };
 use torii_ir::tls::CaBundle;
@@ -47,6 +47,8 @@ pub struct ResolvedPolicy {
     /// The headers that the policy sets, in lowercase. Clients cannot send them, even where another
     /// policy replaces this one.
     pub identity_headers: Vec<String>,
+    /// See [`torii_ir::HttpPolicies::credential_locations`].
+    pub credential_locations: Vec<KeyLocation>,
     /// What the policy does, or why it cannot be applied.
     pub content: Result<PolicyContent, PolicyFailure>,
 }
@@ -126,7 +128,7 @@ impl PolicyContent {
 pub struct ResolvedAuthentication {
     /// How they are checked.
     pub check: Arc<Authentication>,
-    /// What a proxy needs for a login, if the check is one.
+    /// What a proxy needs for a login, if the check has one.
     pub login: Option<LoginNeeds>,
 }
 

@@ -32,6 +32,10 @@ pub const MAX_AUTHORIZATION_SERVICES: usize = 4;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpPolicies {
+    /// The places of all methods of an authentication that [selects](Authentication::selects), even if it
+    /// cannot be enforced. They are emptied first, except for a header or cookie that will be verified.
+    #[serde(skip)]
+    pub credential_locations: Vec<KeyLocation>,
     /// The client's address must pass each.
     #[serde(skip_serializing_if = "is_default")]
     pub addresses: Vec<AddressRule>,
@@ -91,19 +95,27 @@ impl HttpPolicies {
             .chain(self.identity_rules.iter().map(|rule| &rule.source))
     }
 
-    /// Returns the login, if the authentication is one.
+    /// Returns the login, if the authentication has one.
     pub fn login(&self) -> Option<&Login> {
-        match &self.authentication.as_ref()?.method {
-            AuthenticationMethod::Oidc(login) => Some(login),
-            _ => None,
-        }
+        self.authentication.as_ref()?.login()
+    }
+
+    /// Returns whether credentials are selected or removed before all policies.
+    pub fn selects_credential(&self) -> bool {
+        !self.credential_locations.is_empty()
+            || self
+                .authentication
+                .as_ref()
+                .is_some_and(|check| check.selects)
     }
 
     /// Returns whether a filter calls the data plane agent.
     pub fn needs_agent(&self) -> bool {
-        let method = self.authentication.as_ref().map(|own| &own.method);
         !self.shared_rate_limits.is_empty()
-            || matches!(method, Some(AuthenticationMethod::Basic(_)))
+            || self
+                .authentication
+                .as_deref()
+                .is_some_and(Authentication::needs_agent)
     }
 
     /// Returns the clusters that the filters call.
@@ -141,8 +153,19 @@ impl VirtualHost {
     /// Returns the login of `protected`, with the listener's policies that act before it. A restriction
     /// from which one of the login's routes is exempt must not keep that route's users from logging in.
     fn login_policies(&self, protected: &HttpPolicies) -> Arc<HttpPolicies> {
+        let mut authentication = protected.authentication.clone();
+        if let Some(check) = &mut authentication
+            && check.selects
+        {
+            let only_login = Arc::make_mut(check);
+            only_login.selects = false;
+            only_login
+                .methods
+                .retain(|method| matches!(method, AuthenticationMethod::Oidc(_)));
+        }
         let mut policies = HttpPolicies {
-            authentication: protected.authentication.clone(),
+            authentication,
+            credential_locations: Vec::new(),
             ..HttpPolicies::clone(&self.policies)
         };
         for route in &self.routes {

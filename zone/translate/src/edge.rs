@@ -222,6 +222,14 @@ fn apply(
         return Arc::new(rule);
     }
 
+    if let Some(policy) = &combination.plaintext_login {
+        if leads_to_https {
+            rule.policies = Arc::new(combine::without_credentials(&rule.policies));
+        } else {
+            let cause = format!("oidc admits nobody, because {}", combine::LOGIN_NEEDS_HTTPS);
+            report_not_applied(policy, &cause, table, report);
+        }
+    }
     rule.action = combination
         .response
         .clone()
@@ -396,14 +404,15 @@ pub(crate) fn report_login_conflicts(
         let Some((own, login)) = policies.authentication.as_ref().zip(policies.login()) else {
             continue;
         };
-        for (field, path) in [
-            ("spec.oidc.callbackPath", &login.callback_path),
-            ("spec.oidc.logoutPath", &login.logout_path),
+        for (name, path) in [
+            ("callbackPath", &login.callback_path),
+            ("logoutPath", &login.logout_path),
         ] {
             if paths
                 .get(path.as_str())
-                .is_none_or(|other| other.authentication != policies.authentication)
+                .is_none_or(|other| other.login() != Some(login))
             {
+                let field = format!("{}.{name}", login.field);
                 let reason = format!(
                     "another login or route has {path} on host {}: choose an unused path below that of the protected route",
                     host.domain
@@ -413,7 +422,7 @@ pub(crate) fn report_login_conflicts(
                         xds_name: table,
                         resource: &own.source.resource.key(),
                     },
-                    field,
+                    &*field,
                     reason,
                 );
             }

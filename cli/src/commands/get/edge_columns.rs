@@ -26,7 +26,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                     STATUS,
                     TARGETS,
                     column("METHOD", |policy| {
-                        present(policy, &["jwt", "oidc", "apiKey", "basic", "none"])
+                        present(policy, &["jwt", "oidc", "apiKey", "basic", "anyOf", "none"])
                     }),
                     wide_column("OVERRIDABLE", |policy| {
                         (policy["spec"]["overridable"] == true).to_string()

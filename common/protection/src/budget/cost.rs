@@ -348,7 +348,10 @@ impl PolicyCost {
             PolicySpec::Authentication(policy) => {
                 self.restricts = policy.none.is_none();
                 self.has_exceptions |= policy.overridable;
-                let scripts = usize::from(policy.oidc.is_some());
+                let mut scripts = usize::from(policy.selects_credential());
+                for method in policy.methods() {
+                    scripts += usize::from(method.oidc.is_some() || !method.source_ips.is_empty());
+                }
                 self.per_match = self.per_match.plus(SCRIPT.times(scripts));
                 for request in policy.issuer_requests(resource) {
                     let name = request.name().resource_name();

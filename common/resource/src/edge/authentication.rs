@@ -1,5 +1,7 @@
 //! AuthenticationPolicy, and what a zone keeps of the issuers that such policies name.
 
+mod methods;
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
@@ -7,13 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use super::key_set::{KeyServer, KeySetSource};
 use super::target::{ExemptRoute, check_exempt_routes};
-use super::values::{is_token, secure_url};
+use super::values::secure_url;
 use super::{KeyRef, NameRef, TargetReference};
 use crate::gateway_api::{NamespacedName, SourceMeta, descriptor};
 use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
 use crate::meta::Resource;
 use crate::validation::FieldChecker;
+
+pub use methods::{AuthenticationMethod, CredentialSource};
 
 /// The parameters of an authorization request on which the gateway's flow depends.
 const FLOW_PARAMETERS: [&str; 8] = [
@@ -27,7 +31,7 @@ const FLOW_PARAMETERS: [&str; 8] = [
     "state",
 ];
 
-/// Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and `none`.
+/// Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic`, `anyOf` and `none`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct AuthenticationPolicy {
@@ -37,7 +41,7 @@ pub struct AuthenticationPolicy {
     /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_routes: Vec<ExemptRoute>,
-    /// Requires a JSON Web Token in the header `Authorization: Bearer`.
+    /// Requires a JSON Web Token, by default in the header `Authorization: Bearer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jwt: Option<JwtAuthentication>,
     /// Sends browsers to an OpenID Connect provider to log in.
@@ -49,6 +53,10 @@ pub struct AuthenticationPolicy {
     /// Requires a user name and password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub basic: Option<BasicAuthentication>,
+    /// Alternative methods, each at most once. A client in `sourceIPs` needs no credentials. For others,
+    /// the first method whose token, key or password the request has decides, and otherwise the login.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub any_of: Vec<AuthenticationMethod>,
     /// Requires nothing, in place of a broader policy. Write `none: {}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub none: Option<NoAuthentication>,
@@ -71,6 +79,9 @@ pub struct NoAuthentication {}
 pub struct JwtAuthentication {
     /// A token must be valid for one of these, and have an expiry. Required.
     pub providers: Vec<JwtProvider>,
+    /// Where a request has its token. The first that is present counts. Defaults to `Authorization: Bearer`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub from: Vec<CredentialSource>,
     /// Claims that backends receive as headers.
     pub claim_to_headers: Vec<ClaimHeader>,
     /// Whether to remove the token before the request is forwarded. Defaults to false.
@@ -156,25 +167,10 @@ pub struct ApiKeyAuthentication {
     /// A Secret with one entry per client: its name and its key. Required.
     pub secret_ref: NameRef,
     /// Where a request has its key. Defaults to the header `x-api-key`. Backends do not receive it.
-    pub from: Vec<ApiKeySource>,
+    pub from: Vec<CredentialSource>,
     /// The header in which backends receive the client's name. Defaults to `x-client`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_header: Option<String>,
-}
-
-/// The place of an API key in a request. Set exactly one field.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-pub struct ApiKeySource {
-    /// Name of a header.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub header: Option<String>,
-    /// Name of a query parameter. Access logs may then contain the key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub query: Option<String>,
-    /// Name of a cookie.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cookie: Option<String>,
 }
 
 /// The users to accept with HTTP basic authentication.
@@ -199,67 +195,22 @@ impl AuthenticationPolicy {
             ("oidc", self.oidc.is_some()),
             ("apiKey", self.api_key.is_some()),
             ("basic", self.basic.is_some()),
+            ("anyOf", !self.any_of.is_empty()),
             ("none", self.none.is_some()),
         ]);
-        checker.optional("jwt", self.jwt.as_ref(), |jwt, checker| {
-            checker.entries("providers", &jwt.providers, 1, JwtProvider::check);
-            checker.entries(
-                "claimToHeaders",
-                &jwt.claim_to_headers,
-                0,
-                ClaimHeader::check,
-            );
-        });
-        checker.optional("oidc", self.oidc.as_ref(), OidcAuthentication::check);
-        checker.optional("apiKey", self.api_key.as_ref(), |keys, checker| {
-            keys.secret_ref.check(&mut checker.at("secretRef"));
-            checker.optional(
-                "clientHeader",
-                keys.client_header.as_deref(),
-                identity_header,
-            );
-            checker.entries("from", &keys.from, 0, |source, checker| {
-                let names = [
-                    ("header", &source.header),
-                    ("query", &source.query),
-                    ("cookie", &source.cookie),
-                ];
-                checker.exactly_one(&names.map(|(field, name)| (field, name.is_some())));
-                checker.optional("header", source.header.as_deref(), |name, checker| {
-                    checker.written_header("", name)
-                });
-                for (field, name) in &names[1..] {
-                    let is_invalid = name.as_deref().is_some_and(|name| !is_token(name));
-                    checker.reject_if(
-                        is_invalid,
-                        field,
-                        "must be a name without spaces or separators",
-                    );
-                }
-            });
-        });
-        checker.optional("basic", self.basic.as_ref(), |basic, checker| {
-            basic.secret_ref.check(&mut checker.at("secretRef"));
-            checker.optional("userHeader", basic.user_header.as_deref(), identity_header);
-            let is_allowed = |c: char| c.is_ascii_alphanumeric() || " .-_@:/".contains(c);
-            let is_invalid = basic.realm.as_ref().is_some_and(|realm| {
-                realm.trim().is_empty() || realm.len() > 128 || !realm.chars().all(is_allowed)
-            });
-            checker.reject_if(
-                is_invalid,
-                "realm",
-                "must have 1 to 128 letters, digits, spaces or characters of .-_@:/",
-            );
-        });
+        self.single_method().check_settings(checker);
+        methods::check_alternatives(&self.any_of, checker);
     }
 
     /// Returns what a zone must fetch for this spec of `policy`.
     pub fn issuer_requests(&self, policy: &Resource) -> Vec<IssuerRequest> {
-        let providers = self.jwt.iter().flat_map(|jwt| &jwt.providers);
-        let of_providers = providers.filter_map(|provider| provider.request(policy));
-        of_providers
-            .chain(self.oidc.iter().map(|oidc| oidc.request(policy)))
-            .collect()
+        let mut requests = Vec::new();
+        for method in self.methods() {
+            let providers = method.jwt.iter().flat_map(|jwt| &jwt.providers);
+            requests.extend(providers.filter_map(|provider| provider.request(policy)));
+            requests.extend(method.oidc.iter().map(|oidc| oidc.request(policy)));
+        }
+        requests
     }
 }
 

@@ -142,7 +142,11 @@ pub fn check_data(
         }
         .select(data)
     };
-    match reference.field.split(['.', '[']).next().unwrap_or_default() {
+    let mut fields = reference.field.split('.');
+    let field = fields
+        .find(|field| !field.starts_with("anyOf["))
+        .unwrap_or_default();
+    match field.split('[').next().unwrap_or_default() {
         "jwt" => credentials::key_set(entry()?, true).map(drop),
         "apiKey" => credentials::api_keys(data).map(drop),
         "basic" => credentials::password_file(entry()?).map(drop),

@@ -17,6 +17,11 @@ AuthenticationPolicy spec {}
 AuthenticationPolicy spec {none: {}, basic: {secretRef: {name: a}}}
 AuthenticationPolicy spec.oidc.authorizationParameters {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, authorizationParameters: {state: a}}}
 AuthenticationPolicy spec.oidc.postLogoutRedirectURL {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, postLogoutRedirectURL: /a}}
+AuthenticationPolicy spec.anyOf {anyOf: [{sourceIPs: [192.0.2.1]}]}
+AuthenticationPolicy spec.anyOf[0] {anyOf: [{sourceIPs: []}, {basic: {secretRef: {name: a}}}]}
+AuthenticationPolicy spec.anyOf[1].basic {anyOf: [{basic: {secretRef: {name: a}}}, {basic: {secretRef: {name: b}}}]}
+AuthenticationPolicy spec.anyOf {anyOf: [{basic: {secretRef: {name: a}}}, {apiKey: {secretRef: {name: b}, from: [{header: Authorization}]}}]}
+AuthenticationPolicy spec.jwt.from[0] {jwt: {providers: [{issuer: 'https://a'}], from: [{query: a, cookie: a}]}}
 AuthenticationPolicy spec.jwt.providers {jwt: {}}
 AuthenticationPolicy spec.jwt.providers[0].issuer {jwt: {providers: [{issuer: 'http://id.example'}]}}
 AuthenticationPolicy spec.jwt.providers[0].jwks.url {jwt: {providers: [{issuer: a, jwks: {url: 'file:///etc/passwd'}}]}}

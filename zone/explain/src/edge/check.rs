@@ -6,7 +6,8 @@ use torii_api_types::explain::{
     EditKind, EditTrace, LocalReply, PolicyResult, PolicyTrace, ResponseSource, host_and_port,
 };
 use torii_ir::edge::{
-    AddressRule, AuthenticationMethod, Challenge, IdentityRule, KeyLocation, Login, Maintenance,
+    AddressRule, Authentication, AuthenticationMethod, Challenge, IdentityRule, KeyLocation, Login,
+    Maintenance,
 };
 use torii_ir::{Chain, HttpPolicies, VirtualHost};
 use torii_resource::redact::MASK;
@@ -80,7 +81,7 @@ impl PolicyCheck<'_> {
         for name in &policies.identity_headers {
             headers.remove_with_aliases(name);
         }
-        hide_credentials(policies, headers);
+        self.hide_credentials(policies, headers);
         reply
     }
 
@@ -137,7 +138,7 @@ impl PolicyCheck<'_> {
             PolicyNode::RateLimit(limit) if limit.is_shadow => applies(),
             PolicyNode::RateLimit(_) => not_checked("the counters are not read"),
             PolicyNode::BodyLimit(limit) => body(limit.value, headers),
-            PolicyNode::Authentication(own) => credentials(&own.method, headers),
+            PolicyNode::Authentication(policy) => self.credentials(policy, headers),
             PolicyNode::External(_) => not_checked("the service is not asked"),
             PolicyNode::Identity(rule) => self.identity(rule),
             PolicyNode::Maintenance(_, own) => self.maintenance(own),
@@ -151,6 +152,73 @@ impl PolicyCheck<'_> {
                 passes(format!("the client's address is {client}"))
             }
             Some(client) => deny(403, format!("the address {client} is not allowed")),
+        }
+    }
+
+    fn needs_no_credentials(&self, policy: &Authentication) -> bool {
+        policy
+            .addresses()
+            .zip(self.client)
+            .is_some_and(|(rule, client)| rule.admits(client))
+    }
+
+    fn credentials(&self, policy: &Authentication, headers: &Headers) -> Decision {
+        if self.needs_no_credentials(policy) {
+            return passes("the client's address needs no credentials");
+        }
+        if policy.addresses().is_some() && self.client.is_none() {
+            return not_checked(NO_ADDRESS);
+        }
+        if presented(policy, headers).is_some() {
+            return not_checked("credentials are not verified; invalid ones get 401");
+        }
+        let name = match policy.default_method() {
+            Some(AuthenticationMethod::Oidc(login)) => return session(login, headers),
+            Some(AuthenticationMethod::Addresses(_)) | None => {
+                return deny(500, "no method for this address can be enforced");
+            }
+            Some(_) if policy.methods.len() > 1 => "credentials",
+            Some(AuthenticationMethod::Jwt(_)) => "bearer token",
+            Some(AuthenticationMethod::Basic(_)) => "user and password",
+            Some(AuthenticationMethod::ApiKey(_)) => "API key",
+        };
+        deny(401, format!("the request has no {name}"))
+    }
+
+    /// Removes the credentials that backends do not receive, and masks the others.
+    fn hide_credentials(&self, policies: &HttpPolicies, headers: &mut Headers) {
+        let mut places = policies.credential_locations.clone();
+        let mut forwarded = None;
+        if let Some(policy) = &policies.authentication {
+            places.extend(
+                policy
+                    .methods
+                    .iter()
+                    .flat_map(AuthenticationMethod::locations),
+            );
+            if let Some((method, place)) = presented(policy, headers)
+                && method.forwards_credential()
+                && !self.needs_no_credentials(policy)
+            {
+                forwarded = Some(place);
+            }
+        } else if places.is_empty() && policies.external_authorization.is_empty() {
+            return;
+        }
+        for place in &places {
+            match place {
+                KeyLocation::Header(name) if forwarded.as_ref() == Some(place) => {
+                    headers.set(name, MASK)
+                }
+                KeyLocation::Header(name) => headers.remove(name),
+                KeyLocation::Query(name) => headers.path = query::remove(&headers.path, name),
+                KeyLocation::Cookie(_) => {}
+            }
+        }
+        for name in ["authorization", "cookie"] {
+            if !headers.values(name).is_empty() {
+                headers.set(name, MASK);
+            }
         }
     }
 
@@ -226,34 +294,27 @@ fn has_cookie(headers: &Headers, is_wanted: impl Fn(&str) -> bool) -> bool {
     })
 }
 
-fn credentials(method: &AuthenticationMethod, headers: &Headers) -> Decision {
-    let authorization = headers.values("authorization").concat();
-    let (is_present, name) = match method {
-        AuthenticationMethod::Oidc(login) => return session(login, headers),
-        AuthenticationMethod::Jwt(_) => (
-            ["Bearer ", "bearer "]
-                .iter()
-                .any(|scheme| authorization.contains(scheme)),
-            "bearer token",
-        ),
-        AuthenticationMethod::Basic(_) => (
-            authorization.to_ascii_lowercase().starts_with("basic "),
-            "user and password",
-        ),
-        AuthenticationMethod::ApiKey(keys) => {
-            let has_key = |place: &KeyLocation| match place {
-                KeyLocation::Header(name) => !headers.values(name).is_empty(),
+/// Returns the first method whose token, key or password the request has, and its place.
+fn presented<'a>(
+    policy: &'a Authentication,
+    headers: &Headers,
+) -> Option<(&'a AuthenticationMethod, KeyLocation)> {
+    for method in &policy.methods {
+        for place in method.locations() {
+            let is_present = match &place {
+                KeyLocation::Header(name) => {
+                    let value = headers.values(name).concat().to_ascii_lowercase();
+                    !value.is_empty() && value.starts_with(method.scheme(&place))
+                }
                 KeyLocation::Query(name) => query::first_value(&headers.path, name).is_some(),
                 KeyLocation::Cookie(name) => has_cookie(headers, |found| found == name),
             };
-            (keys.locations.iter().any(has_key), "API key")
+            if is_present {
+                return Some((method, place));
+            }
         }
-    };
-    if is_present {
-        not_checked("credentials are not verified; invalid ones get 401")
-    } else {
-        deny(401, format!("the request has no {name}"))
     }
+    None
 }
 
 fn session(login: &Login, headers: &Headers) -> Decision {
@@ -282,31 +343,6 @@ fn session(login: &Login, headers: &Headers) -> Decision {
             401,
             "the request has no session; only one with Sec-Fetch-Mode: navigate is sent to the login",
         )
-    }
-}
-
-/// Removes the credentials that backends do not receive, and masks the others.
-fn hide_credentials(policies: &HttpPolicies, headers: &mut Headers) {
-    match policies.authentication.as_ref().map(|own| &own.method) {
-        None if policies.external_authorization.is_empty() => return,
-        Some(AuthenticationMethod::Jwt(token)) if token.removes_token => {
-            headers.remove("authorization")
-        }
-        Some(AuthenticationMethod::ApiKey(keys)) => {
-            for place in &keys.locations {
-                match place {
-                    KeyLocation::Header(name) => headers.remove(name),
-                    KeyLocation::Query(name) => headers.path = query::remove(&headers.path, name),
-                    KeyLocation::Cookie(_) => {}
-                }
-            }
-        }
-        _ => {}
-    }
-    for name in ["authorization", "cookie"] {
-        if !headers.values(name).is_empty() {
-            headers.set(name, MASK);
-        }
     }
 }
 

@@ -98,8 +98,8 @@ impl Answer {
                 let differing = keys.filter(|key| old.get(*key) != new.get(*key));
                 names.extend(differing.map(String::as_str));
             }
-            let old = self.authentication.as_ref().map(|own| &own.method);
-            if old != after.authentication.as_ref().map(|own| &own.method) {
+            let old = self.authentication.as_ref().map(|check| &check.methods);
+            if old != after.authentication.as_ref().map(|check| &check.methods) {
                 names.insert("authentication");
             }
         }

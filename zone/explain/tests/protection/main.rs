@@ -437,3 +437,24 @@ fn no_request_opens_or_closes_unreported() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(closed > 0);
 }
+
+#[test]
+fn address_as_alternative_removes_authentication() {
+    for api in APIS {
+        let mut zone = Zone::new(api);
+        zone.write("route app a.com /");
+        for (alternative, expected, status) in [
+            ("", &[][..], 401),
+            (
+                ", {sourceIPs: [203.0.113.1]}",
+                &[LossCause::PolicyChange][..],
+                200,
+            ),
+            (", {basic: {secretRef: {name: users}}}", &[][..], 401),
+        ] {
+            let decision = zone.write(&format!("{{type: AuthenticationPolicy, name: a.ns, spec: {{targetRefs: [{{kind: {api}, name: app}}], anyOf: [{{apiKey: {{secretRef: {{name: keys}}}}}}{alternative}]}}}}"));
+            assert_eq!(causes(&decision), expected, "{api}{alternative}");
+            assert_eq!(zone.status("a.com/"), status, "{api}{alternative}");
+        }
+    }
+}

@@ -9,36 +9,95 @@ use torii_resource::edge::{self as spec, IssuerMetadata, IssuerRequest, credenti
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{ApiCondition, KEYS_CURRENT};
 
-use super::compile::{PolicyReader, invalid};
+use super::compile::{PolicyReader, invalid, ranges};
 use super::{LoginNeeds, ResolvedAuthentication};
-use crate::reference::ApiFailure;
+use crate::reference::{ApiFailure, resolved_refs};
 
 /// Separates the key of the cookies from any other key that is derived from a client secret.
 const COOKIE_KEY_CONTEXT: &str = "torii 2026-12 cookies of an OpenID Connect login";
 
 impl PolicyReader<'_, '_> {
-    /// Returns `None` for `none`.
+    /// Returns `None` for `none`. Fails only if no method can be enforced.
     pub(super) fn authentication(
         &mut self,
         spec: &spec::AuthenticationPolicy,
     ) -> Result<Option<ResolvedAuthentication>, ApiFailure> {
-        let (method, login) = if let Some(jwt) = &spec.jwt {
-            (AuthenticationMethod::Jwt(self.jwt(jwt)?), None)
-        } else if let Some(oidc) = &spec.oidc {
-            let (login, needs) = self.login(oidc)?;
-            (AuthenticationMethod::Oidc(Box::new(login)), Some(needs))
-        } else if let Some(keys) = &spec.api_key {
-            (AuthenticationMethod::ApiKey(self.api_keys(keys)?), None)
-        } else if let Some(basic) = &spec.basic {
-            (AuthenticationMethod::Basic(self.passwords(basic)?), None)
-        } else {
-            return Ok(None);
-        };
-        let check = Arc::new(ir::Authentication {
+        let mut check = ir::Authentication {
             source: self.source.clone(),
-            method,
-        });
-        Ok(Some(ResolvedAuthentication { check, login }))
+            methods: Vec::new(),
+            unenforced: Vec::new(),
+            selects: spec.selects_credential(),
+            has_claims: false,
+            client_headers: Vec::new(),
+        };
+        let mut login = None;
+        let mut failures = Vec::new();
+        for (index, method) in spec.methods().iter().enumerate() {
+            check.has_claims |= method.jwt.is_some() || method.oidc.is_some();
+            check
+                .client_headers
+                .extend(method.api_key.iter().map(client_header));
+            check
+                .client_headers
+                .extend(method.basic.iter().map(user_header));
+            let name = method.name();
+            let at = if spec.any_of.is_empty() {
+                name.to_owned()
+            } else {
+                format!("anyOf[{index}].{name}")
+            };
+            match self.method(&at, method) {
+                Ok((resolved, needs)) => {
+                    check.methods.push(resolved);
+                    login = login.or(needs);
+                }
+                Err(failure) => {
+                    check.unenforced.push(name);
+                    failures.push(failure);
+                }
+            }
+        }
+        // Also without a failure, because the global control plane expects it from every zone or none.
+        if !spec.any_of.is_empty() {
+            for failure in &mut failures {
+                failure.message.push_str("; this method admits nobody");
+            }
+            self.warnings.push(resolved_refs(&failures));
+        }
+        if check.methods.is_empty() {
+            let failure = failures.into_iter().min_by_key(ApiFailure::is_pending);
+            return failure.map_or(Ok(None), Err);
+        }
+        Ok(Some(ResolvedAuthentication {
+            check: Arc::new(check),
+            login,
+        }))
+    }
+
+    /// `at` is the path of the method's settings below `spec`.
+    fn method(
+        &mut self,
+        at: &str,
+        method: &spec::AuthenticationMethod,
+    ) -> Result<(AuthenticationMethod, Option<LoginNeeds>), ApiFailure> {
+        if let Some(oidc) = &method.oidc {
+            let (login, needs) = self.login(at, oidc)?;
+            return Ok((AuthenticationMethod::Oidc(Box::new(login)), Some(needs)));
+        }
+        let resolved = if let Some(jwt) = &method.jwt {
+            AuthenticationMethod::Jwt(self.jwt(at, jwt, locations(method))?)
+        } else if let Some(keys) = &method.api_key {
+            AuthenticationMethod::ApiKey(self.api_keys(at, keys, locations(method))?)
+        } else if let Some(basic) = &method.basic {
+            AuthenticationMethod::Basic(self.passwords(at, basic)?)
+        } else {
+            AuthenticationMethod::Addresses(ir::AddressRule {
+                source: self.source.clone(),
+                allow: ranges(&method.source_ips),
+                deny: Vec::new(),
+            })
+        };
+        Ok((resolved, None))
     }
 
     fn permit_key_server(&mut self, request: &IssuerRequest) -> Result<(), ApiFailure> {
@@ -113,9 +172,14 @@ impl PolicyReader<'_, '_> {
         Ok(found.clone())
     }
 
-    fn jwt(&mut self, jwt: &spec::JwtAuthentication) -> Result<ir::JwtValidation, ApiFailure> {
+    fn jwt(
+        &mut self,
+        at: &str,
+        jwt: &spec::JwtAuthentication,
+        locations: Vec<ir::KeyLocation>,
+    ) -> Result<ir::JwtValidation, ApiFailure> {
         let providers = jwt.providers.iter().enumerate().map(|(index, provider)| {
-            let field = format!("jwt.providers[{index}]");
+            let field = format!("{at}.providers[{index}]");
             self.ca(&format!("{field}.caRef"), provider.ca_ref.as_ref())?;
             let keys = match provider.request(self.resource) {
                 Some(request) => self.issuer(&field, &request)?.keys.unwrap_or_default(),
@@ -140,6 +204,7 @@ impl PolicyReader<'_, '_> {
         });
         Ok(ir::JwtValidation {
             providers: providers.collect::<Result<_, ApiFailure>>()?,
+            locations,
             claim_headers: claim_headers(&jwt.claim_to_headers),
             removes_token: jwt.remove_token,
         })
@@ -147,18 +212,20 @@ impl PolicyReader<'_, '_> {
 
     fn login(
         &mut self,
+        at: &str,
         oidc: &spec::OidcAuthentication,
     ) -> Result<(ir::Login, LoginNeeds), ApiFailure> {
         let reference = &oidc.client_secret_ref;
-        let client_secret = self.secret("oidc.clientSecretRef", &reference.name, |data| {
-            credentials::single_value(reference.select(data)?)
-        })?;
-        let ca = self.ca("oidc.caRef", oidc.ca_ref.as_ref())?;
-        let issuer = self.issuer("oidc.issuer", &oidc.request(self.resource))?;
+        let client_secret =
+            self.secret(&format!("{at}.clientSecretRef"), &reference.name, |data| {
+                credentials::single_value(reference.select(data)?)
+            })?;
+        let ca = self.ca(&format!("{at}.caRef"), oidc.ca_ref.as_ref())?;
+        let issuer = self.issuer(&format!("{at}.issuer"), &oidc.request(self.resource))?;
         let url = |name: &str, text: Option<&str>| {
             values::secure_url(text.unwrap_or_default()).map_err(|cause| {
                 invalid(format!(
-                    "spec.oidc.issuer: the {name} of the provider's discovery document {cause}"
+                    "spec.{at}.issuer: the {name} of the provider's discovery document {cause}"
                 ))
             })
         };
@@ -172,9 +239,9 @@ impl PolicyReader<'_, '_> {
         let token_url = url("token_endpoint", issuer.token_endpoint.as_deref())?;
         // A shared proxy posts to it, and has its admin API on a loopback address.
         if spec::is_tenant(self.resource) && token_url.scheme() != "https" {
-            return Err(invalid(
-                "spec.oidc.issuer: the token_endpoint of the provider's discovery document must be an https:// URL",
-            ));
+            return Err(invalid(format!(
+                "spec.{at}.issuer: the token_endpoint of the provider's discovery document must be an https:// URL"
+            )));
         }
         let logout_url = url(
             "end_session_endpoint",
@@ -202,7 +269,10 @@ impl PolicyReader<'_, '_> {
         ];
         let secrets = values.map(|(purpose, value)| {
             let secret = Secret {
-                source: self.source.resource.field("spec.oidc.clientSecretRef"),
+                source: self
+                    .source
+                    .resource
+                    .field(format!("spec.{at}.clientSecretRef")),
                 content: SecretContent::Generic(SecretString::new(value)),
             };
             (
@@ -216,6 +286,7 @@ impl PolicyReader<'_, '_> {
             .filter(|scope| *scope != "openid")
             .cloned();
         let login = ir::Login {
+            field: format!("spec.{at}"),
             client_id: sent_id,
             client_secret: secrets[0].0.clone(),
             cookie_key: secrets[1].0.clone(),
@@ -237,6 +308,7 @@ impl PolicyReader<'_, '_> {
                     audiences: vec![oidc.client_id.clone()],
                     keys: SecretString::new(issuer.keys.unwrap_or_default()),
                 }],
+                locations: Vec::new(),
                 claim_headers: claim_headers(&oidc.claim_to_headers),
                 removes_token: !oidc.forward_id_token,
             },
@@ -255,38 +327,34 @@ impl PolicyReader<'_, '_> {
         Ok((login, needs))
     }
 
-    fn api_keys(&mut self, keys: &spec::ApiKeyAuthentication) -> Result<ir::ApiKeys, ApiFailure> {
+    fn api_keys(
+        &mut self,
+        at: &str,
+        keys: &spec::ApiKeyAuthentication,
+        locations: Vec<ir::KeyLocation>,
+    ) -> Result<ir::ApiKeys, ApiFailure> {
         let clients = self.secret(
-            "apiKey.secretRef",
+            &format!("{at}.secretRef"),
             &keys.secret_ref.name,
             credentials::api_keys,
         )?;
-        let locations = keys.from.iter().filter_map(|from| {
-            let header = from.header.clone().map(ir::KeyLocation::Header);
-            header
-                .or_else(|| from.query.clone().map(ir::KeyLocation::Query))
-                .or_else(|| from.cookie.clone().map(ir::KeyLocation::Cookie))
-        });
-        let default = keys
-            .from
-            .is_empty()
-            .then(|| ir::KeyLocation::Header("x-api-key".to_owned()));
         Ok(ir::ApiKeys {
             clients: clients
                 .into_iter()
                 .map(|(client, key)| (client.to_owned(), SecretString::new(key)))
                 .collect(),
-            locations: locations.chain(default).collect(),
+            locations,
             client_header: client_header(keys),
         })
     }
 
     fn passwords(
         &mut self,
+        at: &str,
         basic: &spec::BasicAuthentication,
     ) -> Result<ir::Passwords, ApiFailure> {
         let reference = &basic.secret_ref;
-        let users = self.secret("basic.secretRef", &reference.name, |data| {
+        let users = self.secret(&format!("{at}.secretRef"), &reference.name, |data| {
             credentials::password_file(reference.select(data)?)
         })?;
         Ok(ir::Passwords {
@@ -315,6 +383,24 @@ fn escape(text: &str, special: &str) -> String {
     escaped
 }
 
+pub(super) fn locations(method: &spec::AuthenticationMethod) -> Vec<ir::KeyLocation> {
+    let mut all = Vec::new();
+    for source in method.sources() {
+        all.extend(source.header.map(ir::KeyLocation::Header));
+        all.extend(source.query.map(ir::KeyLocation::Query));
+        all.extend(source.cookie.map(ir::KeyLocation::Cookie));
+    }
+    // A backend would take the header of another method's client for the login's access token.
+    if method
+        .oidc
+        .as_ref()
+        .is_some_and(|oidc| oidc.forward_access_token)
+    {
+        all.push(ir::KeyLocation::Header("authorization".to_owned()));
+    }
+    all
+}
+
 fn client_header(keys: &spec::ApiKeyAuthentication) -> String {
     keys.client_header
         .as_deref()
@@ -333,6 +419,10 @@ fn user_header(basic: &spec::BasicAuthentication) -> String {
 /// Returns the headers that a policy sets. They come from the spec, because a route that overrides the
 /// policy must remove them even while its Secret or keys are missing.
 pub(super) fn identity_headers(spec: &spec::AuthenticationPolicy) -> Vec<String> {
+    spec.methods().iter().flat_map(method_headers).collect()
+}
+
+fn method_headers(spec: &spec::AuthenticationMethod) -> Vec<String> {
     let claims = spec
         .jwt
         .iter()

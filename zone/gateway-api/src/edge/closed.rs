@@ -91,6 +91,7 @@ impl ClosedRequests {
             is_overridable: false,
             exemptions: Exemptions::default(),
             identity_headers: Vec::new(),
+            credential_locations: Vec::new(),
             content,
         };
         Some(AttachedPolicy {

@@ -71,6 +71,14 @@ pub(crate) fn policy(
         }
         _ => Vec::new(),
     };
+    let credential_locations = match &spec {
+        Ok(PolicySpec::Authentication(policy)) if policy.selects_credential() => policy
+            .methods()
+            .iter()
+            .flat_map(super::authentication::locations)
+            .collect(),
+        _ => Vec::new(),
+    };
     let exemptions = match &spec {
         Ok(spec) => Exemptions::of(spec, &meta.name.namespace),
         Err(_) => Exemptions::default(),
@@ -89,6 +97,7 @@ pub(crate) fn policy(
         is_overridable,
         exemptions,
         identity_headers,
+        credential_locations,
         content: content.map_err(|why| PolicyFailure {
             is_pending: why.is_pending(),
             message: why.message,
@@ -123,6 +132,7 @@ pub(crate) fn filter(
         is_overridable: false,
         exemptions: Exemptions::default(),
         identity_headers: identity_headers(service),
+        credential_locations: Vec::new(),
         content: Ok(content),
     })
 }

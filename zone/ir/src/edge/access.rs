@@ -48,9 +48,60 @@ impl AddressRule {
 pub struct Authentication {
     /// The policy.
     pub source: Source,
-    /// How they are checked.
-    #[serde(flatten)]
-    pub method: AuthenticationMethod,
+    /// The alternatives, of which [`Self::selects`] picks one. Not empty, and each kind at most once.
+    pub methods: Vec<AuthenticationMethod>,
+    /// The [names](AuthenticationMethod::name) of the alternatives that admit nobody.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unenforced: Vec<&'static str>,
+    /// Whether a step before all policies selects the method: the addresses, the first whose credential
+    /// is present, or [`Self::default_method`]. Otherwise there is only one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub selects: bool,
+    /// Whether a method, enforced or not, verifies a token.
+    #[serde(skip)]
+    pub has_claims: bool,
+    /// The headers in which the methods, enforced or not, name a client or user.
+    #[serde(skip)]
+    pub client_headers: Vec<String>,
+}
+
+impl Authentication {
+    /// Returns the login among the methods.
+    pub fn login(&self) -> Option<&Login> {
+        self.methods.iter().find_map(|method| match method {
+            AuthenticationMethod::Oidc(login) => Some(&**login),
+            _ => None,
+        })
+    }
+
+    /// Returns the clients that need no credentials.
+    pub fn addresses(&self) -> Option<&AddressRule> {
+        self.methods.iter().find_map(|method| match method {
+            AuthenticationMethod::Addresses(rule) => Some(rule),
+            _ => None,
+        })
+    }
+
+    /// Returns whether the data plane agent checks passwords.
+    pub fn needs_agent(&self) -> bool {
+        self.methods
+            .iter()
+            .any(|method| matches!(method, AuthenticationMethod::Basic(_)))
+    }
+
+    /// Returns the method for a request without credentials, preferably one that asks a browser's user
+    /// for them. If there is none, the request gets 500.
+    pub fn default_method(&self) -> Option<&AuthenticationMethod> {
+        let ranked = self.methods.iter().filter_map(|method| match method {
+            AuthenticationMethod::Oidc(_) => Some((0, method)),
+            AuthenticationMethod::Basic(_) => Some((1, method)),
+            AuthenticationMethod::Jwt(_) | AuthenticationMethod::ApiKey(_) => Some((2, method)),
+            AuthenticationMethod::Addresses(_) => None,
+        });
+        ranked
+            .min_by_key(|(rank, _)| *rank)
+            .map(|(_, method)| method)
+    }
 }
 
 /// A kind of credentials.
@@ -65,6 +116,8 @@ pub enum AuthenticationMethod {
     ApiKey(ApiKeys),
     /// A user name and password.
     Basic(Passwords),
+    /// An address in `allow`, which is not empty. The rule denies none.
+    Addresses(AddressRule),
 }
 
 impl AuthenticationMethod {
@@ -73,17 +126,43 @@ impl AuthenticationMethod {
         match self {
             Self::Jwt(token) => Some(token),
             Self::Oidc(login) => Some(&login.id_token),
-            Self::ApiKey(_) | Self::Basic(_) => None,
+            Self::ApiKey(_) | Self::Basic(_) | Self::Addresses(_) => None,
         }
     }
 
-    /// Returns the header that receives the name of the client or user, if there is no token.
-    pub fn client_header(&self) -> Option<&str> {
+    /// Returns the name of its field in a policy.
+    pub fn name(&self) -> &'static str {
         match self {
-            Self::ApiKey(keys) => Some(&keys.client_header),
-            Self::Basic(passwords) => Some(&passwords.user_header),
-            Self::Jwt(_) | Self::Oidc(_) => None,
+            Self::Jwt(_) => "jwt",
+            Self::Oidc(_) => "oidc",
+            Self::ApiKey(_) => "apiKey",
+            Self::Basic(_) => "basic",
+            Self::Addresses(_) => "sourceIPs",
         }
+    }
+
+    /// Returns where a request has the token, key or password.
+    pub fn locations(&self) -> Vec<KeyLocation> {
+        match self {
+            Self::Jwt(token) => token.locations.clone(),
+            Self::ApiKey(keys) => keys.locations.clone(),
+            Self::Basic(_) => vec![KeyLocation::Header("authorization".to_owned())],
+            Self::Oidc(_) | Self::Addresses(_) => Vec::new(),
+        }
+    }
+
+    /// Returns the text, in lowercase, with which a value at `location` must start to be its credential.
+    pub fn scheme(&self, location: &KeyLocation) -> &'static str {
+        match (self, location) {
+            (Self::Jwt(_), KeyLocation::Header(name)) if name == "authorization" => "bearer ",
+            (Self::Basic(_), _) => "basic ",
+            _ => "",
+        }
+    }
+
+    /// Returns whether backends receive the header or cookie with its credential.
+    pub fn forwards_credential(&self) -> bool {
+        matches!(self, Self::Jwt(token) if !token.removes_token)
     }
 }
 
@@ -94,6 +173,9 @@ pub struct JwtValidation {
     /// Not empty. One must accept the token.
     #[serde(skip_serializing_if = "is_default")]
     pub providers: Vec<JwtProvider>,
+    /// Where a request has the token. Empty for a login.
+    #[serde(skip_serializing_if = "is_default")]
+    pub locations: Vec<KeyLocation>,
     /// The claims that backends receive.
     #[serde(skip_serializing_if = "is_default")]
     pub claim_headers: Vec<ClaimHeader>,
@@ -131,6 +213,9 @@ pub struct ClaimHeader {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Login {
+    /// The path of its settings in the policy, such as `spec.oidc`.
+    #[serde(skip)]
+    pub field: String,
     /// The client ID.
     pub client_id: String,
     /// Name of the secret with the client secret.
@@ -191,7 +276,7 @@ pub struct ApiKeys {
     pub client_header: String,
 }
 
-/// The place of an API key in a request.
+/// The place of a credential in a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum KeyLocation {

@@ -33,15 +33,16 @@ cases:
     name: a.shop
     spec:
       oneOf:
-      - {targetRefs: *targets, apiKey: {secretRef: {name: keys}, from: [{header: a}, {query: a}, {cookie: a}], clientHeader: a}}
-      - {targetRefs: *on_gateway, basic: {secretRef: {name: credentials, key: users}, realm: a, userHeader: a}}
+      - {targetRefs: *targets, apiKey: &key_settings {secretRef: {name: keys}, from: [{header: a}, {query: a}, {cookie: a}], clientHeader: a}}
+      - {targetRefs: *on_gateway, basic: &basic_settings {secretRef: {name: credentials, key: users}, realm: a, userHeader: a}}
       - targetRefs: *on_gateway
-        jwt:
+        jwt: &jwt_settings
           providers: [{issuer: a, audiences: [a], jwks: {secretRef: {name: credentials, key: jwks}}}]
           claimToHeaders: *claims
           removeToken: true
+          from: [{header: b}, {query: b}, {cookie: b}]
       - targetRefs: *on_gateway
-        oidc:
+        oidc: &oidc_settings
           issuer: https://id.example
           clientId: a
           clientSecretRef: {name: credentials, key: client}
@@ -55,6 +56,8 @@ cases:
           authorizationParameters: {prompt: consent}
           claimToHeaders: *claims
           caRef: {name: ca}
+      - targetRefs: *on_gateway
+        anyOf: [{jwt: *jwt_settings}, {oidc: *oidc_settings}, {apiKey: *key_settings}, {basic: *basic_settings}, {sourceIPs: [192.0.2.1]}]
   - *keys
   - *ca
   - {type: OpaqueSecret, name: credentials.shop, spec: {data: {client: a, users: 'a:$2y$05$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234', jwks: '{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'}}}

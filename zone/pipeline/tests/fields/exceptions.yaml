@@ -93,7 +93,7 @@
 
 # The edge policies. The zone's pipeline sees only the result of fetching keys and ordering certificates.
 - kinds: [AuthenticationPolicy]
-  fields: ['spec.jwt.providers[].caRef', 'spec.jwt.providers[].jwks.url']
+  fields: ['spec.jwt.providers[].caRef', 'spec.jwt.providers[].jwks.url', 'spec.anyOf[].jwt.providers[].caRef', 'spec.anyOf[].jwt.providers[].jwks.url']
   read_by: {common/resource/src/edge/authentication.rs: "key_set_url,\n            ..IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)"}
 - kinds: [IssuerMetadata]
   fields: [spec]
@@ -112,7 +112,7 @@
   fields: ['spec.health.hosts[].requires']
   read_by: {zone/translate/src/edge/health.rs: 'condition(host, paths)'}
 - kinds: [AuthenticationPolicy]
-  fields: ['spec.jwt.providers[].jwks.backendRef']
+  fields: ['spec.jwt.providers[].jwks.backendRef', 'spec.anyOf[].jwt.providers[].jwks.backendRef']
   read_by: {common/resource/src/edge/authentication.rs: 'jwks.server(policy)'}
 - kinds: [RateLimitPolicy]
   fields: ['spec.key[].client', 'spec.key[].clientAddress']

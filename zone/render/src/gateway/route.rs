@@ -58,9 +58,14 @@ pub(super) fn encode_host_head(
     host: &ir::VirtualHost,
     context: HostContext<'_>,
 ) -> Vec<u8> {
-    // Only the routes of the health endpoint pay for its filter.
-    let health = host.health.iter();
-    let health = health.map(|_| (slot::health::slot(table), filter_config::disabled()));
+    // Only the routes of the health endpoint pay for its filter, unless it also selects credentials.
+    let disables_slot = host.health.is_some()
+        && !host.policies.selects_credential()
+        && !host
+            .routes
+            .iter()
+            .any(|route| route.rule.policies.selects_credential());
+    let health = disables_slot.then(|| (slot::health::slot(table), filter_config::disabled()));
     let require_tls = if host.require_tls {
         TlsRequirementType::All
     } else {

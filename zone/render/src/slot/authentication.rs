@@ -1,5 +1,6 @@
 //! The filters that check credentials.
 
+mod alternatives;
 mod scripts;
 
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use torii_ir::edge::{
 };
 use torii_ir::name::AGENT_CLUSTER;
 use torii_ir::{Duration, ValueMatch};
-use torii_proto::envoy::config::core::v3::{GrpcService, HeaderValue};
+use torii_proto::envoy::config::core::v3::{GrpcService, HeaderValue, TypedExtensionConfig};
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::{HeaderMatcher, RouteMatch};
 use torii_proto::envoy::extensions::filters::http::api_key_auth::v3::{
@@ -42,18 +43,29 @@ use torii_proto::envoy::extensions::filters::http::oauth2::v3::{
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::matcher::v3::PathMatcher;
 use torii_proto::envoy::r#type::matcher::v3::path_matcher::Rule as PathRule;
+use torii_proto::envoy::xds::r#type::matcher::v3::Matcher;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::OnMatch;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::MatchType;
+use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use super::{FILTER_PREFIX, SlotFilter, access, composite};
+use super::{FILTER_PREFIX, SlotFilter, access, composite, responses, shared};
 use crate::resource::XdsResource;
 use crate::tls::context::sds_secret_config;
 use crate::wire::tag;
 use crate::wire::view::{self, Node};
 use crate::{route_match, wire};
 
+pub(super) use alternatives::selection;
+
 /// The dynamic metadata in which the claims of a verified token are.
 pub(super) const CLAIMS_NAMESPACE: &str = "envoy.filters.http.jwt_authn";
 pub(super) const CLAIMS_KEY: &str = "claims";
+
+/// The headers in which the selection passes on the name of the method and its credential.
+const METHOD_HEADER: &str = "x-torii-method";
+const CREDENTIAL_HEADER: &str = "x-torii-credential";
+/// The ends of all spellings of `Bearer `. Envoy searches the header for its case-sensitive "prefix".
+const BEARER_ENDINGS: [&str; 2] = ["r ", "R "];
 
 /// Field number of `OAuth2Config.token_cookie_chunking`, which is newer than the published descriptors.
 const COOKIE_CHUNKING_FIELD: u32 = 34;
@@ -67,7 +79,10 @@ pub(super) const LOGIN: SlotFilter = SlotFilter {
     name: "login",
     restricts: true,
     idle: || wire::any(&OAuth2::default()),
-    config: |policies| Some(login(policies.login()?, Vec::new())),
+    config: |policies| {
+        let policy = policies.authentication.as_ref()?;
+        Some(login(policy.login()?, alternatives::without_login(policy)))
+    },
     // Envoy rejects a route without a complete configuration, so every request passes through the host's.
     off: |inherited| {
         let any_request =
@@ -84,18 +99,57 @@ pub(super) const CREDENTIALS: SlotFilter = composite::filter("authentication", t
 
 /// Returns the action that runs the filter of a policy.
 pub(super) fn check(policy: &Authentication) -> OnMatch {
-    match &policy.method {
-        // The scheme's name is not case-sensitive, but Envoy's prefix is.
-        AuthenticationMethod::Jwt(token) => {
-            composite::execute(&jwt(token, "authorization", &["Bearer ", "bearer "]))
+    match &policy.methods[..] {
+        [only @ AuthenticationMethod::Jwt(_)] if !policy.selects => {
+            require_bearer(composite::execute_all(filters(only, false)))
         }
-        AuthenticationMethod::Oidc(login) => composite::execute_all(vec![
-            scripts::session(login),
-            wire::extension("filter", &jwt(&login.id_token, ID_TOKEN_HEADER, &[""])),
-        ]),
-        AuthenticationMethod::ApiKey(keys) => composite::execute(&api_keys(keys)),
-        AuthenticationMethod::Basic(passwords) => composite::execute(&basic(passwords)),
+        [only] if !policy.selects => composite::execute_all(filters(only, false)),
+        _ => alternatives::check(policy),
     }
+}
+
+/// Refuses the other schemes that [`BEARER_ENDINGS`] would match, and leaves all else to `verification`.
+fn require_bearer(verification: OnMatch) -> OnMatch {
+    let header = |pattern| composite::request_header("authorization", pattern);
+    let has_ending = header(MatchPattern::Contains(BEARER_ENDINGS[0].to_owned()));
+    let is_bearer = header(MatchPattern::Prefix("bearer ".to_owned()));
+    let is_other = composite::join(
+        MatchType::AndMatcher,
+        vec![composite::not(is_bearer), has_ending],
+    );
+    shared::nested(Matcher {
+        on_no_match: Some(verification.into()),
+        ..composite::first_match([(is_other, composite::execute(&responses::abort(401)))])
+    })
+}
+
+/// Returns the filters that verify the credential of a method, where the selection or the client put it.
+fn filters(method: &AuthenticationMethod, is_selected: bool) -> Vec<TypedExtensionConfig> {
+    let filter = match method {
+        AuthenticationMethod::Jwt(token) if is_selected => {
+            wire::extension("filter", &jwt(token, CREDENTIAL_HEADER, &[""]))
+        }
+        AuthenticationMethod::Jwt(token) => {
+            wire::extension("filter", &jwt(token, "authorization", &BEARER_ENDINGS))
+        }
+        AuthenticationMethod::Oidc(login) => {
+            let id_token = jwt(&login.id_token, ID_TOKEN_HEADER, &[""]);
+            return vec![
+                scripts::session(login),
+                wire::extension("filter", &id_token),
+            ];
+        }
+        AuthenticationMethod::ApiKey(keys) if is_selected => {
+            let location = KeyLocation::Header(CREDENTIAL_HEADER.to_owned());
+            wire::extension("filter", &api_keys(keys, &[location]))
+        }
+        AuthenticationMethod::ApiKey(keys) => {
+            wire::extension("filter", &api_keys(keys, &keys.locations))
+        }
+        AuthenticationMethod::Basic(passwords) => wire::extension("filter", &basic(passwords)),
+        AuthenticationMethod::Addresses(_) => return Vec::new(),
+    };
+    vec![filter]
 }
 
 /// Returns the names of the secrets (SDS) that the logins of a route table need.
@@ -177,29 +231,25 @@ fn jwt(token: &JwtValidation, header: &str, prefixes: &[&str]) -> JwtAuthenticat
     }
 }
 
-fn api_keys(keys: &ApiKeys) -> ApiKeyAuth {
+fn api_keys(keys: &ApiKeys, locations: &[KeyLocation]) -> ApiKeyAuth {
     let credentials = keys.clients.iter().map(|(client, key)| Credential {
         key: key.expose().to_owned(),
         client: client.clone(),
     });
-    let sources = keys
-        .locations
-        .iter()
-        .cloned()
-        .map(|location| match location {
-            KeyLocation::Header(header) => KeySource {
-                header,
-                ..KeySource::default()
-            },
-            KeyLocation::Query(query) => KeySource {
-                query,
-                ..KeySource::default()
-            },
-            KeyLocation::Cookie(cookie) => KeySource {
-                cookie,
-                ..KeySource::default()
-            },
-        });
+    let sources = locations.iter().cloned().map(|location| match location {
+        KeyLocation::Header(header) => KeySource {
+            header,
+            ..KeySource::default()
+        },
+        KeyLocation::Query(query) => KeySource {
+            query,
+            ..KeySource::default()
+        },
+        KeyLocation::Cookie(cookie) => KeySource {
+            cookie,
+            ..KeySource::default()
+        },
+    });
     ApiKeyAuth {
         credentials: credentials.collect(),
         key_sources: sources.collect(),

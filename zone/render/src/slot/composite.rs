@@ -54,8 +54,14 @@ pub(super) fn always_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> Any 
     unconditional(execute_all(filters))
 }
 
-/// Returns the action that runs `filters` in order. Only the last may wait for a service.
-pub(super) fn execute_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> OnMatch {
+/// Runs `filters` in order. Only the last may wait for a service or for the body.
+pub(super) fn execute_all(mut filters: Vec<envoy_core::TypedExtensionConfig>) -> OnMatch {
+    if filters.len() == 1 {
+        return action(&ExecuteFilterAction {
+            typed_config: filters.pop(),
+            ..ExecuteFilterAction::default()
+        });
+    }
     let execute = ExecuteFilterAction {
         filter_chain: Some(FilterChainConfiguration {
             typed_config: filters,
@@ -67,10 +73,13 @@ pub(super) fn execute_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> OnM
 
 /// Runs `filter` for the requests that are not `exempt`.
 pub(super) fn unless<M: Message + Name>(exempt: Predicate, filter: &M) -> Any {
-    let others = Predicate {
-        match_type: Some(MatchType::NotMatcher(exempt.into())),
-    };
-    per_route(first_match([(others, execute(filter))]))
+    per_route(first_match([(not(exempt), execute(filter))]))
+}
+
+pub(super) fn not(predicate: Predicate) -> Predicate {
+    Predicate {
+        match_type: Some(MatchType::NotMatcher(predicate.into())),
+    }
 }
 
 pub(super) fn per_route(matcher: Matcher) -> Any {

@@ -13,11 +13,12 @@ use torii_proto::envoy::extensions::filters::http::health_check::v3::HealthCheck
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::v3::Percent;
 
-use super::{FILTER_PREFIX, SlotFilter, composite};
+use super::{FILTER_PREFIX, SlotFilter, authentication, composite};
 use crate::wire;
 
-/// Only the routes of the health endpoint configure it. Without it, they answer 503.
-pub(super) const HEALTH: SlotFilter = composite::filter("health", false, |_| None);
+/// Without it, the routes of the health endpoint answer 503. Other routes use it to select their
+/// credentials, which must happen first, and would cost every request a slot of its own.
+pub(super) const HEALTH: SlotFilter = composite::filter("health", false, authentication::selection);
 
 /// Returns the name of the filter's slot in the chains that use this route table.
 pub(crate) fn slot(route_table: &str) -> String {

@@ -95,12 +95,13 @@ fn has_large_credentials(policy: &Authentication) -> bool {
     let size = |(name, secret): (&String, &SecretString)| {
         name.len() + secret.expose().len() + CREDENTIAL_BYTES
     };
-    match &policy.method {
+    policy.methods.iter().any(|method| match method {
         AuthenticationMethod::Jwt(token) => has_large_keys(token),
         AuthenticationMethod::Oidc(login) => has_large_keys(&login.id_token),
         AuthenticationMethod::ApiKey(keys) => is_large(keys.clients.iter().map(size)),
         AuthenticationMethod::Basic(passwords) => is_large(passwords.users.iter().map(size)),
-    }
+        AuthenticationMethod::Addresses(_) => false,
+    })
 }
 
 fn has_large_pages(policy: &ErrorPages) -> bool {
@@ -209,7 +210,7 @@ fn matcher_of(config: &Any) -> Option<Matcher> {
     CompositePerRoute::decode(&*config.value).ok()?.matcher
 }
 
-fn nested(matcher: Matcher) -> OnMatch {
+pub(super) fn nested(matcher: Matcher) -> OnMatch {
     OnMatch {
         on_match: Some(Outcome::Matcher(matcher.into())),
         ..OnMatch::default()

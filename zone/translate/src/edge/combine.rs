@@ -12,14 +12,16 @@ use torii_gateway_api::edge::{
     AttachedPolicy, GlobalTraffic, PolicyContent, PolicyLevel, ResolvedPolicy,
 };
 use torii_ir::edge::{
-    AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule, LimitKey,
-    MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit,
+    Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule,
+    LimitKey, MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit,
 };
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::{ZoneList, is_restriction};
 
 use super::client::{self, NO_ADDRESS};
 use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
+
+pub(super) const LOGIN_NEEDS_HTTPS: &str = "a login needs HTTPS: attach the routes only to HTTPS listeners, or trust the load balancer that terminates TLS in a ClientTrafficPolicy";
 
 /// The effect of some policies.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +35,8 @@ pub(super) struct Combination {
     pub(super) faults: Vec<Fault>,
     /// The policies in effect that need a cluster, a secret or the agent.
     pub(super) needed: Vec<AttachedPolicy>,
+    /// The policy whose other methods apply, but whose login needs TLS.
+    pub(super) plaintext_login: Option<Arc<ResolvedPolicy>>,
     /// The policies that have no effect although they are the most specific, each with the cause.
     refused: Vec<(Arc<ResolvedPolicy>, String)>,
 }
@@ -90,6 +94,9 @@ impl Combination {
             {
                 continue;
             }
+            policies
+                .credential_locations
+                .extend_from_slice(&entry.policy.credential_locations);
             let added = match &entry.policy.content {
                 Ok(content) => result.add(entry, content, &mut policies, listener, secure),
                 Err(failure) => Err((
@@ -119,11 +126,7 @@ impl Combination {
         }
         if !result.faults.is_empty() {
             result.needed.clear();
-            policies = HttpPolicies {
-                addresses: policies.addresses,
-                error_pages: policies.error_pages,
-                ..HttpPolicies::default()
-            };
+            policies = without_credentials(&policies);
         }
         if policies != HttpPolicies::default() {
             result.policies = Arc::new(policies);
@@ -186,6 +189,43 @@ impl Combination {
         selected
     }
 
+    /// Removes the methods that the listener cannot enforce. Fails if none is left.
+    fn fit_to_listener(
+        &mut self,
+        check: &mut Arc<Authentication>,
+        policy: &Arc<ResolvedPolicy>,
+        listener: &ListenerEdge,
+        secure: bool,
+    ) -> Result<(), (Cause, String)> {
+        let is_plaintext = !secure && listener.client.trusted_proxies.is_none();
+        for index in (0..check.methods.len()).rev() {
+            let (cause, message) = match &check.methods[index] {
+                AuthenticationMethod::Oidc(_) if is_plaintext => {
+                    (Cause::Plaintext, LOGIN_NEEDS_HTTPS)
+                }
+                AuthenticationMethod::Addresses(_) if listener.lacks_client_address() => {
+                    (Cause::Route, NO_ADDRESS)
+                }
+                _ => continue,
+            };
+            if check.methods.len() == 1 {
+                return Err((cause, message.to_owned()));
+            }
+            let reduced = Arc::make_mut(check);
+            let name = reduced.methods.remove(index).name();
+            reduced.unenforced.push(name);
+            if cause == Cause::Plaintext {
+                self.plaintext_login = Some(policy.clone());
+            } else {
+                self.refused.push((
+                    policy.clone(),
+                    format!("{name} admits nobody, because {message}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     fn add(
         &mut self,
         own: &AttachedPolicy,
@@ -198,18 +238,10 @@ impl Combination {
         match content {
             PolicyContent::Authentication(None) | PolicyContent::Closed(_) => {}
             PolicyContent::Authentication(Some(authentication)) => {
-                policies.authentication = Some(authentication.check.clone());
-                if authentication.login.is_some()
-                    || matches!(authentication.check.method, AuthenticationMethod::Basic(_))
-                {
+                let check = policies.authentication.insert(authentication.check.clone());
+                self.fit_to_listener(check, &own.policy, listener, secure)?;
+                if check.login().is_some() || check.needs_agent() {
                     self.needed.push(own.clone());
-                }
-                if authentication.login.is_some()
-                    && !secure
-                    && listener.client.trusted_proxies.is_none()
-                {
-                    let message = "a login needs HTTPS: attach the routes only to HTTPS listeners, or trust the load balancer that terminates TLS in a ClientTrafficPolicy";
-                    return Err((Cause::Plaintext, message.to_owned()));
                 }
             }
             PolicyContent::Authorization {
@@ -303,6 +335,16 @@ impl Combination {
     }
 }
 
+/// Returns what remains of `policies` on a rule that answers without checking credentials.
+pub(super) fn without_credentials(policies: &HttpPolicies) -> HttpPolicies {
+    HttpPolicies {
+        credential_locations: policies.credential_locations.clone(),
+        addresses: policies.addresses.clone(),
+        error_pages: policies.error_pages.clone(),
+        ..HttpPolicies::default()
+    }
+}
+
 fn limits_by_identity(policy: &ResolvedPolicy) -> bool {
     let Ok(PolicyContent::RateLimit {
         limit,
@@ -360,7 +402,7 @@ fn has_token(policies: &HttpPolicies) -> bool {
     policies
         .authentication
         .as_ref()
-        .is_some_and(|own| own.method.token().is_some())
+        .is_some_and(|check| check.has_claims)
 }
 
 fn check_identity(
@@ -403,10 +445,18 @@ fn limit_key(
         ),
         part => Ok(part.clone()),
     });
-    let client = is_by_client.then(|| {
-        let header = policies.authentication.as_ref().and_then(|own| own.method.client_header());
-        let header = header.ok_or("client in key needs the client's name: add an AuthenticationPolicy with apiKey or basic, or use a claim")?;
-        Ok(LimitKey::Identity(header.to_owned()))
-    });
-    parts.chain(client).collect()
+    let mut key = parts.collect::<Result<Vec<_>, _>>()?;
+    if is_by_client {
+        match &policies.authentication {
+            Some(check) if !check.client_headers.is_empty() => {
+                key.extend(check.client_headers.iter().cloned().map(LimitKey::Identity));
+            }
+            _ => {
+                return Err(
+                    "client in key needs the client's name: add an AuthenticationPolicy with apiKey or basic, or use a claim",
+                );
+            }
+        }
+    }
+    Ok(key)
 }

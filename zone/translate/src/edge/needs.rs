@@ -7,7 +7,6 @@ use std::sync::Arc;
 use torii_gateway_api::edge::{AttachedPolicy, LoginNeeds, PolicyContent, ResolvedAuthentication};
 use torii_gateway_api::{BackendTarget, BackendUse};
 use torii_index::{GatewayGroupView, Protocol};
-use torii_ir::edge::AuthenticationMethod;
 use torii_ir::name::POLICY_PREFIX;
 use torii_ir::{self as ir, SecretName, SecretString, Source};
 use torii_resource::tags::{EXTERNAL_SERVICE, SERVICE, Tags};
@@ -69,12 +68,16 @@ impl PolicyNeeds {
                     }))),
                     _,
                 ) => {
-                    if let AuthenticationMethod::Oidc(login) = &check.method
+                    if check.needs_agent() {
+                        self.agent_users.insert(source.clone());
+                    }
+                    if let Some(login) = check.login()
                         && self.clusters.insert(login.token_cluster.clone())
                     {
                         self.secrets.extend(needs.secrets.iter().cloned());
+                        let issuer = source.resource.field(format!("{}.issuer", login.field));
                         let cluster =
-                            Some(token_endpoint(view, &login.token_cluster, needs, source));
+                            Some(token_endpoint(view, &login.token_cluster, needs, issuer));
                         clusters.set(
                             login.token_cluster.clone(),
                             ClusterParts {
@@ -122,7 +125,7 @@ fn token_endpoint(
     view: &GatewayGroupView,
     name: &str,
     needs: &LoginNeeds,
-    policy: &Source,
+    source: Source,
 ) -> ir::Cluster {
     let tls = needs.is_secure.then(|| ir::OriginateTls {
         sni: if needs.host.parse::<IpAddr>().is_ok() {
@@ -144,7 +147,7 @@ fn token_endpoint(
         port: needs.port,
         weight: 1,
         tags: [(EXTERNAL_SERVICE, "token-endpoint")].into_iter().collect(),
-        source: policy.resource.field("spec.oidc.issuer"),
+        source,
     };
     let endpoints = vec![ir::ExternalEndpoint {
         endpoint,

@@ -1,12 +1,12 @@
 //! The Lua filters that do what Envoy's own cannot (decision 053). None of them admits a request.
 
-use torii_ir::edge::{ID_TOKEN_HEADER, Login};
+use torii_ir::edge::{AuthenticationMethod, ID_TOKEN_HEADER, KeyLocation, Login};
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::extensions::filters::http::lua::v3::Lua;
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_proto::envoy::google::protobuf::{BoolValue, Struct, Value};
+use torii_proto::envoy::google::protobuf::{BoolValue, ListValue, Struct, Value};
 
-use super::CLAIMS_NAMESPACE;
+use super::{CLAIMS_NAMESPACE, CREDENTIAL_HEADER, METHOD_HEADER};
 use crate::wire;
 
 /// Field number of `Lua.shared_vm_id`, which is newer than the published descriptors.
@@ -19,6 +19,55 @@ pub(super) fn session(login: &Login) -> TypedExtensionConfig {
     let constants = format!("local CLAIMS, ID_TOKEN = '{CLAIMS_NAMESPACE}', '{ID_TOKEN_HEADER}'");
     let context = object(vec![("prefix", text(&login.cookie_prefix))]);
     filter(&constants, include_str!("session.lua"), context)
+}
+
+/// Returns the filter that selects the first of `methods` whose credential is present, or else `default`.
+/// It empties the other places of the methods, and those in `locations`.
+pub(super) fn select(
+    methods: &[AuthenticationMethod],
+    default: Option<&AuthenticationMethod>,
+    locations: &[KeyLocation],
+) -> TypedExtensionConfig {
+    let mut values = Vec::new();
+    let mut unread = locations.to_vec();
+    for method in methods {
+        for location in method.locations() {
+            unread.retain(|other| *other != location);
+            values.push(place(&location, Some(method)));
+        }
+    }
+    values.extend(unread.iter().map(|location| place(location, None)));
+    let context = object(vec![
+        (
+            "default",
+            text(default.map_or("none", AuthenticationMethod::name)),
+        ),
+        ("places", Kind::ListValue(ListValue { values })),
+    ]);
+    let constants = format!("local METHOD, CREDENTIAL = '{METHOD_HEADER}', '{CREDENTIAL_HEADER}'");
+    filter(&constants, include_str!("select.lua"), context)
+}
+
+fn place(location: &KeyLocation, method: Option<&AuthenticationMethod>) -> Value {
+    let (kind, name) = match location {
+        KeyLocation::Header(name) => ("header", name),
+        KeyLocation::Query(name) => ("query", name),
+        KeyLocation::Cookie(name) => ("cookie", name),
+    };
+    let mut fields = vec![("kind", text(kind)), ("name", text(name))];
+    if let Some(method) = method {
+        fields.extend([
+            ("method", text(method.name())),
+            ("scheme", text(method.scheme(location))),
+            (
+                "is_forwarded",
+                Kind::BoolValue(method.forwards_credential()),
+            ),
+        ]);
+    }
+    Value {
+        kind: Some(Kind::StructValue(object(fields))),
+    }
 }
 
 fn text(value: &str) -> Kind {
