@@ -52,14 +52,6 @@ D7:
     options: [separate-parts]
     steps: [enable failover, apply, check, break-backend shop admin east 503]
 
-D6:
-  summary: A canary takes a Service away from the zone that fails over to it.
-  symptoms:
-    - {checks: [request-failed], when: [failing over, written by roll-out]}
-  history:
-    options: [separate-parts]
-    steps: [enable failover, apply, check, scale-to-zero shop admin east, check, set-backend shop admin second, roll-out west, finish-rollout]
-
 X27:
   summary: A drain succeeds although it takes the last backend of a route.
   symptoms:

@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+
 use torii_ir::Source;
 use torii_resource::edge::ZoneList;
 use torii_resource::gateway_api::NamespacedName;
@@ -95,21 +98,69 @@ pub struct RemoteZone {
 }
 
 impl ResolvedGateway {
-    /// Returns the Service ports that the failover port leads to.
-    pub fn offered_services(&self) -> Vec<OfferedService> {
-        let offered = self.services.iter().filter(|(_, own)| own.is_offered);
-        let offered = offered.map(|(used, own)| OfferedService {
-            name: used.service.to_string(),
-            port: used.port,
-            // Only the proxies know whether a host works.
-            ready: used.is_host() || own.endpoints.iter().any(|own| !own.is_terminating),
-            http2: own.is_http2,
-        });
-        let mut offered: Vec<_> = offered.collect();
-        offered.dedup();
-        offered
+    /// Returns what the zone publishes about its failover port, without the addresses. Returns `None` if
+    /// no other zone may send to it.
+    pub fn failover_port(&self) -> Option<FailoverPort> {
+        let failover = self
+            .failover
+            .as_deref()
+            .filter(|policy| policy.receives())?;
+        let mut offers = BTreeMap::new();
+        for (used, service) in self.services.iter().chain(&self.staged_offers) {
+            if service.is_offered {
+                offers
+                    .entry((&used.service, used.port))
+                    .or_insert_with(|| OfferedService {
+                        name: used.service.to_string(),
+                        port: used.port,
+                        // Only the proxies know whether a host works.
+                        ready: used.is_host()
+                            || service
+                                .endpoints
+                                .iter()
+                                .any(|endpoint| !endpoint.is_terminating),
+                        http2: service.is_http2,
+                    });
+            }
+        }
+        Some(FailoverPort {
+            gateway: self.meta.name.to_string(),
+            addresses: Vec::new(),
+            port: failover.port.try_into().ok()?,
+            services: offers.into_values().collect(),
+        })
+    }
+
+    /// Returns the Service ports that other `versions` of the Gateway offer, and this one does not.
+    pub(crate) fn missing_offers<'a>(
+        &self,
+        versions: impl Iterator<Item = &'a Arc<Self>>,
+    ) -> ServicePorts {
+        let mut missing = ServicePorts::new();
+        if !self
+            .failover
+            .as_deref()
+            .is_some_and(ResolvedFailover::receives)
+        {
+            return missing;
+        }
+        for version in versions {
+            for change in self.services.diff(&version.services) {
+                let (used, service) = match change {
+                    DiffItem::Add(used, service) => (used, service),
+                    DiffItem::Update { old, new } if !old.1.is_offered => new,
+                    _ => continue,
+                };
+                if service.is_offered {
+                    missing.insert(used.clone(), service.clone());
+                }
+            }
+        }
+        missing
     }
 }
+
+type ServicePorts = OrdMap<ServicePortUse, Arc<ResolvedService>>;
 
 /// The FailoverPort of another zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,9 +217,15 @@ pub(crate) struct FailoverTable {
     pub(crate) drained: BTreeSet<Arc<str>>,
     pub(crate) gateways: BTreeMap<NamespacedName, Arc<ResolvedFailover>>,
     pub(crate) ports: BTreeMap<ResourceKey, Arc<RemotePort>>,
+    /// See [`ResolvedGateway::staged_offers`]. No entry is empty.
+    pub(crate) staged: BTreeMap<NamespacedName, ServicePorts>,
 }
 
 impl FailoverTable {
+    pub(crate) fn staged_offers(&self, gateway: &NamespacedName) -> ServicePorts {
+        self.staged.get(gateway).cloned().unwrap_or_default()
+    }
+
     /// Returns the ports of a Gateway in `zones`, the preferred one first.
     pub(crate) fn ports_in(&self, gateway: &NamespacedName, zones: &ZoneList) -> Vec<&RemotePort> {
         let mesh = self.gateways.get(gateway).map(|own| &own.mesh);

@@ -35,6 +35,8 @@ pub struct ResolvedGateway {
     pub allows_external_name: bool,
     /// Every Service port that the attached routes use.
     pub services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
+    /// The Service ports that only another version of a running rollout offers to other zones.
+    pub staged_offers: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     /// Every mesh service that the attached routes use, with the number of references.
     pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
     /// The ACME challenges that its HTTP listeners answer.
@@ -44,14 +46,20 @@ pub struct ResolvedGateway {
 }
 
 impl ResolvedGateway {
-    /// Returns the entries of `services` for the same port as `used`, those for HTTP first.
+    /// Returns the entries of `services`, and then of `staged_offers`, for the same port as `used`. In each,
+    /// those for HTTP come first.
     pub fn uses_of<'a>(
         &'a self,
         used: &'a ServicePortUse,
     ) -> impl Iterator<Item = (&'a ServicePortUse, &'a Arc<ResolvedService>)> {
-        let first = ServicePortUse::new(used.service.clone(), used.port, BackendUse::Http);
-        let following = self.services.range(first..);
-        following.take_while(|(own, _)| (&own.service, own.port) == (&used.service, used.port))
+        [&self.services, &self.staged_offers]
+            .into_iter()
+            .flat_map(move |services| {
+                let first = ServicePortUse::new(used.service.clone(), used.port, BackendUse::Http);
+                services.range(first..).take_while(move |(other, _)| {
+                    other.service == used.service && other.port == used.port
+                })
+            })
     }
 }
 

@@ -445,6 +445,7 @@ impl GatewayResolver {
                     client_certificate: gateway.client_certificate.clone(),
                     allows_external_name: gateway.allows_external_name,
                     services: backends.services.clone(),
+                    staged_offers: self.objects.failover.staged_offers(name),
                     mesh_services: backends.mesh_services.clone(),
                     failover: self.objects.failover.gateways.get(name).cloned(),
                     challenges: policies

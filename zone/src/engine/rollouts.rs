@@ -61,6 +61,29 @@ impl Engine {
         &mut self,
         update: impl Fn(&mut Index) -> AffectedProxies,
     ) -> AffectedProxies {
+        let mut affected = self.update_each_index(update);
+        if !self.staged.is_empty() {
+            self.share_offers(&mut affected);
+        }
+        affected
+    }
+
+    /// Makes every failover port offer the Services of all versions. Other zones can serve any of them, and
+    /// cannot tell a canary from a stable replica.
+    fn share_offers(&mut self, affected: &mut AffectedProxies) {
+        let mut versions = vec![self.index.api_gateways().clone()];
+        versions.extend(
+            self.candidate_indexes()
+                .map(|index| index.api_gateways().clone()),
+        );
+        let offering = self.update_each_index(|index| index.offer_versions(&versions));
+        affected.proxies.extend(offering.proxies);
+    }
+
+    fn update_each_index(
+        &mut self,
+        update: impl Fn(&mut Index) -> AffectedProxies,
+    ) -> AffectedProxies {
         let mut affected = update(&mut self.index);
         for StagedVersion { rollout, candidate } in &mut self.staged {
             let own = update(&mut candidate.index);
@@ -126,6 +149,7 @@ impl Engine {
             self.staged.push(StagedVersion { rollout, candidate });
         }
         if has_new || !dropped.is_empty() {
+            self.share_offers(affected);
             let connected = self.snapshots.connected_proxies().into_iter();
             affected
                 .sidecars
@@ -138,8 +162,10 @@ impl Engine {
 
     /// Returns a candidate that has no changes yet.
     pub(super) fn candidate(&self) -> Candidate {
+        let mut index = self.index.clone();
+        index.offer_versions(&[]);
         Candidate {
-            index: self.index.clone(),
+            index,
             groups: self.groups.clone(),
         }
     }

@@ -54,10 +54,7 @@ impl FailoverPortReconciler {
 
     /// Returns the resource of a Gateway, or `None` if its proxies do not open the port.
     fn desired(&self, view: &View, gateway: &ResolvedGateway, all: &StatusMap) -> Option<Resource> {
-        let failover = gateway
-            .failover
-            .as_deref()
-            .filter(|policy| policy.receives())?;
+        let mut spec = gateway.failover_port()?;
         let mesh = view.get(&ResourceKey::of::<Mesh>("", &gateway.mesh))?;
         mesh_ca::enabled_backend(&mesh.decode::<Mesh>().ok()?)?;
         let drains = ZoneDrain::keys(&self.zone);
@@ -66,12 +63,7 @@ impl FailoverPortReconciler {
         let status = all.get(&ApiObjectId::of(&gateway.meta));
         let addresses = status.filter(|_| !is_drained).map(|own| &own.addresses);
         let addresses = addresses.into_iter().flatten();
-        let spec = FailoverPort {
-            gateway: gateway.meta.name.to_string(),
-            addresses: addresses.map(|address| address.value.clone()).collect(),
-            port: failover.port.try_into().ok()?,
-            services: gateway.offered_services(),
-        };
+        spec.addresses = addresses.map(|address| address.value.clone()).collect();
         Some(Resource {
             key: ResourceKey::new(KIND, &gateway.mesh, &gateway.meta.name.resource_name()),
             labels: [(label::ORIGIN, ORIGIN_ZONE), (label::ZONE, &*self.zone)]

@@ -1,8 +1,10 @@
 //! Keeps the failover of each Gateway up to date, and says in the status of its policy what does not
 //! fail over.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use imbl::OrdMap;
 
 use torii_resource::edge::{Failover, ZoneList};
 use torii_resource::gateway_api::status::{ApiCondition, FAILOVER, ObjectStatus, PARTIAL_FAILOVER};
@@ -18,7 +20,7 @@ use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
 use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
 use crate::gateway::GatewayListeners;
-use crate::model::ListenerProtocol;
+use crate::model::{ListenerProtocol, ResolvedGateway};
 use crate::reference::ApiFailure;
 
 /// The most backends that a condition names.
@@ -46,6 +48,27 @@ impl GatewayResolver {
             self.dirty_services.extend(services);
         }
         table.drained = zones;
+    }
+
+    /// Makes each failover port also offer what it does in these `versions` of the [Gateways](Self::gateways),
+    /// in place of those of the last call. Returns whether that needs a [`Self::flush`].
+    pub fn offer_versions(
+        &mut self,
+        versions: &[OrdMap<NamespacedName, Arc<ResolvedGateway>>],
+    ) -> bool {
+        let mut staged = BTreeMap::new();
+        for (name, gateway) in &self.resolved {
+            let missing =
+                gateway.missing_offers(versions.iter().filter_map(|version| version.get(name)));
+            if missing != gateway.staged_offers {
+                self.dirty_outputs.insert(name.clone());
+            }
+            if !missing.is_empty() {
+                staged.insert(name.clone(), missing);
+            }
+        }
+        self.objects.failover.staged = staged;
+        !self.dirty_outputs.is_empty()
     }
 
     /// Like [`Self::put`], for a FailoverPort. The zone's own are ignored.

@@ -41,6 +41,19 @@ impl Index {
         self.meshes.get(&id.mesh)?.group_of(&id.name)?.api_gateway()
     }
 
+    /// Makes each failover port also offer what it does in these `versions` of [`Self::api_gateways`], in
+    /// place of those of the last call.
+    pub fn offer_versions(
+        &mut self,
+        versions: &[imbl::OrdMap<NamespacedName, Arc<ResolvedGateway>>],
+    ) -> AffectedProxies {
+        let mut affected = AffectedProxies::default();
+        if self.gateway_api.offer_versions(versions) {
+            self.refresh_gateway_api(&mut affected);
+        }
+        affected
+    }
+
     pub(super) fn put_gateway_api(
         &mut self,
         key: &ResourceKey,

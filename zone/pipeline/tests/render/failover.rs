@@ -2,6 +2,7 @@
 //! `explain` say. Also builds the documents of the test with real Envoys.
 
 mod hosts;
+mod rollouts;
 
 use std::collections::BTreeSet;
 

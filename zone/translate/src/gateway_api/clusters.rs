@@ -137,12 +137,20 @@ fn translate_udp(input: ApiInput<'_>, name: &str, listener: &ResolvedListener) -
 fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<BackendTarget> {
     let gateway = input.gateway;
     let mesh_target = |(name, usage): &(Arc<str>, _)| BackendTarget::Mesh(name.clone(), *usage);
-    let all_services = gateway.services.keys().cloned().map(BackendTarget::Service);
+    let all_services = gateway
+        .services
+        .keys()
+        .chain(gateway.staged_offers.keys())
+        .cloned()
+        .map(BackendTarget::Service);
     let all_in_mesh = gateway.mesh_services.keys();
     let Some(previous) = previous else {
         return all_services.chain(all_in_mesh.map(mesh_target)).collect();
     };
-    let services = changed_keys(&previous.gateway.services, &gateway.services);
+    let services = changed_keys(&previous.gateway.services, &gateway.services).chain(changed_keys(
+        &previous.gateway.staged_offers,
+        &gateway.staged_offers,
+    ));
     let in_mesh = changed_keys(&previous.gateway.mesh_services, &gateway.mesh_services);
     let mut changed: Vec<_> = services.cloned().map(BackendTarget::Service).collect();
     changed.extend(in_mesh.map(mesh_target));
