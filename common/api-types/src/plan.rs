@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use torii_resource::kinds::FailoverPort;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::batch::AppliedBatch;
@@ -37,6 +38,19 @@ pub struct Plan {
     pub resources: AppliedBatch,
     /// What the zones would do with the change.
     pub effects: PlanEffects,
+}
+
+/// The answer of a zone to the plan of the global control plane.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ZonePlan {
+    /// The effects in the zone.
+    #[serde(flatten)]
+    pub effects: PlanEffects,
+    /// The zone's failover ports that change, by `NAMESPACE/NAME` of the Gateway and without their
+    /// addresses. `None` is a port that closes.
+    #[serde(default)]
+    pub failover_ports: BTreeMap<String, Option<FailoverPort>>,
 }
 
 /// The effects of a change in one or more zones.

@@ -1,5 +1,8 @@
 //! Asks every zone what a change would do, and combines the answers (decision 048).
 
+mod failover_ports;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
@@ -9,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use torii_api::{PlanSource, Problem, ProposedChange};
-use torii_api_types::plan::{PlanEffects, PlanParameters, UnknownEffect};
+use torii_api_types::plan::{PlanEffects, PlanParameters, UnknownEffect, ZonePlan};
 use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_runtime::blocking_pool;
 use torii_status_proto::status::v1::PlanQuery;
@@ -42,33 +45,63 @@ impl PlanSource for ZoneQueryRouter {
 }
 
 impl ZoneQueryRouter {
-    /// Queries all zones within one [`QUERY_TIMEOUT`].
+    /// Queries all zones. If the change alters what they offer each other, queries them again with that.
     async fn plan_in_all_zones(
         &self,
         change: ProposedChange,
         parameters: PlanParameters,
     ) -> PlanEffects {
-        let (change, permits) = (&Arc::new(change), &Semaphore::new(MAX_CONCURRENT_ZONES));
-        let deadline = Instant::now() + QUERY_TIMEOUT;
-        let queries = self.zones().into_iter().map(|zone| async move {
-            let _permit = permits.acquire().await;
-            let answer = timeout_at(deadline, self.plan_in(&zone, change.clone(), parameters));
-            let timed_out = |_| Err("it did not answer in time".to_owned());
-            let answer = answer.await.unwrap_or_else(timed_out);
-            answer.unwrap_or_else(|reason| PlanEffects {
-                unknown: vec![UnknownEffect {
-                    zone: zone.name,
-                    proxy: String::new(),
-                    reason,
-                }],
-                ..PlanEffects::default()
-            })
-        });
         let mut all = PlanEffects::default();
-        for effects in join_all(queries).await {
-            all.merge(effects);
+        let mut zones = self.zones();
+        let mut plans = self
+            .plan_in_each(&zones, &change, parameters, &mut all.unknown)
+            .await;
+        if let Some(change) = failover_ports::add_to_change(change, &plans) {
+            zones.retain(|zone| plans.contains_key(&zone.name));
+            plans = self
+                .plan_in_each(&zones, &change, parameters, &mut all.unknown)
+                .await;
+        }
+        for plan in plans.into_values() {
+            all.merge(plan.effects);
         }
         all
+    }
+
+    /// Returns the answers that arrive within one [`QUERY_TIMEOUT`], by zone. Adds the other zones to `unknown`.
+    async fn plan_in_each(
+        &self,
+        zones: &[ReportedZone],
+        change: &ProposedChange,
+        parameters: PlanParameters,
+        unknown: &mut Vec<UnknownEffect>,
+    ) -> BTreeMap<String, ZonePlan> {
+        let change = &Arc::new(change.clone());
+        let permits = &Semaphore::new(MAX_CONCURRENT_ZONES);
+        let deadline = Instant::now() + QUERY_TIMEOUT;
+        let mut queries = Vec::new();
+        for zone in zones {
+            queries.push(async move {
+                let _permit = permits.acquire().await;
+                let answer = timeout_at(deadline, self.plan_in(zone, change.clone(), parameters));
+                let timed_out = |_| Err("it did not answer in time".to_owned());
+                (zone.name.clone(), answer.await.unwrap_or_else(timed_out))
+            });
+        }
+        let mut plans = BTreeMap::new();
+        for (zone, answer) in join_all(queries).await {
+            match answer {
+                Ok(plan) => {
+                    plans.insert(zone, plan);
+                }
+                Err(reason) => unknown.push(UnknownEffect {
+                    zone,
+                    proxy: String::new(),
+                    reason,
+                }),
+            }
+        }
+        plans
     }
 
     /// Returns the effects in one zone, or why they are unknown.
@@ -77,7 +110,7 @@ impl ZoneQueryRouter {
         zone: &ReportedZone,
         change: Arc<ProposedChange>,
         parameters: PlanParameters,
-    ) -> Result<PlanEffects, String> {
+    ) -> Result<ZonePlan, String> {
         let zone = self.after_reconnect(zone).await;
         if zone.connected != Some(true) {
             return Err("it is not connected to the global control plane".to_owned());

@@ -8,6 +8,7 @@ mod placeholders;
 mod problems;
 mod rollout;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use futures::future::BoxFuture;
 use torii_api::resources::protection::Protection;
 use torii_api::resources::system_change;
 use torii_api::{PlanSource, Problem, ProposedChange};
-use torii_api_types::plan::{PlanEffects, PlanParameters};
+use torii_api_types::plan::{PlanEffects, PlanParameters, ZonePlan};
 use torii_kds::scope::SyncOrigin;
 use torii_resource::{Mode, Revision};
 use torii_runtime::shares::{FairSemaphore, ShareLimits, current_user};
@@ -77,7 +78,7 @@ impl ZonePlanner {
     ///
     /// # Errors
     /// Returns 400 if the zone would not accept one of them.
-    pub(crate) async fn answer(&self, query: PlanQuery) -> Result<PlanEffects, Problem> {
+    pub(crate) async fn answer(&self, query: PlanQuery) -> Result<ZonePlan, Problem> {
         let parameters = PlanParameters {
             replay: query.replay,
             tests: query.tests,
@@ -102,16 +103,32 @@ impl ZonePlanner {
         mut batch: Option<Batch>,
         parameters: PlanParameters,
         can_read_secrets: bool,
-    ) -> Result<PlanEffects, Problem> {
+    ) -> Result<ZonePlan, Problem> {
         let plan = move |planner: &Self, candidate: &mut Candidate| {
             if !can_read_secrets {
                 // The candidate can have Secrets that are newer than `view`.
                 placeholders::substitute(candidate, &planner.store.view(), batch.as_mut());
             }
             let allowed_bytes = (!can_read_secrets).then_some(MAX_ADDED_BYTES);
+            let gateways = candidate.index().api_gateways().clone();
             let comparison =
                 planner.compare(candidate, batch.as_ref(), parameters.tests, allowed_bytes)?;
-            planner.plan_effects(comparison, parameters)
+            let mut failover_ports = BTreeMap::new();
+            for (name, before) in &gateways {
+                let port = candidate
+                    .index()
+                    .api_gateway(name)
+                    .and_then(|after| after.failover_port());
+                if port != before.failover_port() {
+                    failover_ports.insert(name.to_string(), port);
+                }
+            }
+            planner
+                .plan_effects(comparison, parameters)
+                .map(|effects| ZonePlan {
+                    effects,
+                    failover_ports,
+                })
         };
         self.with_candidate(view.revision(), plan).await?
     }
@@ -184,6 +201,7 @@ impl PlanSource for ZonePlanner {
             });
             self.evaluate(&change.before, batch, parameters, change.can_read_secrets)
                 .await
+                .map(|plan| plan.effects)
         })
     }
 }

@@ -1,0 +1,59 @@
+"""Plans and rollouts while eu-1 fails over to eu-2."""
+
+import json
+
+import pytest
+
+from chaos.failover.shop import Load, get, responder
+
+STRATEGY = {"type": "RolloutStrategy", "name": "one-zone"}
+
+
+@pytest.fixture
+def load(shop):
+    """Requests in eu-1, which has an endpoint of neither `app` nor `private`."""
+    shop.serve(shop.policy({"eu-1": ["eu-2"]}))
+    shop.wait_for_failover("eu-1", "eu-2")
+    for service in ["app", "private"]:
+        shop.remove_endpoint(service, "eu-1")
+    with Load(lambda: responder(get("eu-1"))) as load:
+        load.wait_for("eu-2", count=200)
+        yield load
+    for service in ["app", "private"]:
+        shop.scale_up(service, "eu-1")
+
+
+def moved_routes(shop):
+    return [shop.route("app", "/", "private"), shop.route("orders", "/orders", "private")]
+
+
+def gateway_without_eu_2(shop):
+    gateway = shop.site.gateway()
+    gateway["metadata"].setdefault("labels", {})["torii.io/zones"] = "eu-1"
+    return [gateway]
+
+
+def roll_out(shop, zone, documents):
+    spec = {"baseline": "8s", "minRequests": 5, "onInsufficientTraffic": "Proceed", "stages": [{"zones": [zone], "bake": "20s"}]}
+    shop.torii("apply", "-f", "-", documents=[{**STRATEGY, "spec": spec}])
+    result = shop.run("apply", "-f", "-", "--owner=test", "--rollout=one-zone", "--expect=slow,silent", "--wait", "-o=json", documents=documents)
+    assert result.stdout, result
+    return json.loads(result.stdout)["rollout"]
+
+
+def test_plan_knows_what_other_zones_would_offer(shop, load):
+    def errors_in_eu_1(documents):
+        result = shop.run("plan", "-f", "-", "--owner=test", "-o=json", documents=documents)
+        problems = json.loads(result.stdout)["effects"]["problems"]
+        return {problem["code"] for problem in problems if problem.get("zone") == "eu-1" and problem["severity"].lower() == "error"}
+
+    assert not errors_in_eu_1(moved_routes(shop))
+    assert "NoEndpoints" in errors_in_eu_1(gateway_without_eu_2(shop))
+
+
+@pytest.mark.parametrize("zone", ["eu-1", "eu-2"])
+def test_route_moves_to_another_service_with_canary_at_either_end(shop, load, zone):
+    rollout = roll_out(shop, zone, moved_routes(shop))
+    assert rollout["phase"] == "Completed", rollout
+    load.wait_for("eu-2")
+    assert set(load.results) == {"eu-2"}, load.results
