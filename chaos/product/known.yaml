@@ -30,13 +30,6 @@ D3:
   history:
     steps: [set-backend shop checkout wrong, roll-out everywhere, finish-rollout]
 
-D9:
-  summary: A changed Secret cannot be staged.
-  symptoms:
-    - {checks: [change-refused], when: [staged secret]}
-  history:
-    steps: [replace-key shop, roll-out everywhere]
-
 D11:
   summary: A plan succeeds for a change that it could know to be an outage.
   symptoms:

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import signal
+import ssl
 
 import pytest
 import websockets.sync.client
@@ -20,6 +21,13 @@ def socket_service(deployment):
     services.start_websocket_server(SERVICES["socket"][1])
     deployment.add_services({"socket": SERVICES["socket"]})
     return "socket"
+
+
+def served_certificate(address):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with context.wrap_socket(open_socket(address, 443), server_hostname=HOST) as connection:
+        return connection.getpeercert(binary_form=True)
 
 
 def complete(rollout):
@@ -126,7 +134,7 @@ def test_later_prune_without_staged_route_supersedes(site, flags):
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute", "MeshGatewayRoute"])
-def test_staged_listener_gets_its_new_secret(deployment, site):
+def test_staged_listener_gets_its_new_secret_and_then_a_renewed_one(site):
     def change():
         secret = certificate_secrets("new", Certificate.create("new", HOST, ca=Certificate.create("ca")))[site.is_kuma]
         return [secret, site.gateway({**HTTP, "https": ("HTTPS", 443, None)}, {"https": "new"})]
@@ -138,12 +146,24 @@ def test_staged_listener_gets_its_new_secret(deployment, site):
         with pytest.raises(ConnectionRefusedError):
             open_socket(address, 443)
 
-    replaced = deployment.run("apply", "-f", "-", "--owner=test", "--rollout", documents=change())
-    assert replaced.returncode == 1 and "new name" in replaced.stderr, replaced
     rollout.command("promote")
     rollout.wait_for("Completed")
     for address in site.zones:
         wait(lambda: request(address, "/app", tls=True).body == b"blue")
+
+    def renewed_replicas():
+        return {address for address in site.zones if served_certificate(address) != first}
+
+    first = served_certificate(canary)
+    renewal = site.roll_out(change(), stage("east", bake="1h"))
+    canary = renewal.canary()
+    wait(lambda: renewed_replicas() == {canary})
+    renewal.command("abort")
+    wait(lambda: not renewed_replicas())
+    renewal.command("retry")
+    renewal.canary()
+    renewal.command("promote")
+    wait(lambda: renewed_replicas() == set(site.zones))
 
 
 @pytest.mark.parametrize("api, port", [("HTTPRoute", 7000), ("MeshGatewayRoute", 7001)])

@@ -91,8 +91,7 @@ def roll_out(session, strategy):
         if result.returncode == 0:
             session.rollout = Rollout(json.loads(result.stdout)["rollout"]["name"], owner, version, verdict)
             continue
-        field = "certificate_number" if owner == PLATFORM else "key"
-        session.refuse(owner, version, result, *["staged secret"] * (getattr(config, field) != getattr(current, field)))
+        session.refuse(owner, version, result)
 
 
 @action("rollout pause", "rollout promote", "rollout abort", "rollout retry")

@@ -7,6 +7,7 @@ mod duplicates;
 pub(crate) mod read;
 mod reconciler;
 pub(crate) mod requirements;
+mod secrets;
 
 use std::time::Duration;
 

@@ -18,7 +18,7 @@ use torii_store::{Batch, Change, KeyPrecondition, Op, Proposal, View};
 pub enum Staging {
     /// Canaries serve it before it is stored.
     Staged,
-    /// It holds or orders a secret. A new one is stored at once, and a deletion is staged. It cannot change.
+    /// It holds or orders a secret. A new one is stored at once, and a change or a deletion is staged.
     Secret,
     /// It has only one version, because it identifies proxies or configures a control plane.
     Impossible,
@@ -114,6 +114,17 @@ pub struct Document {
 }
 
 impl Document {
+    /// Removes the values of a secret. Returns whether there were any.
+    pub fn erase_secret(&mut self) -> bool {
+        if Staging::of(&self.key) != Some(Staging::Secret) {
+            return false;
+        }
+        for version in self.candidate.iter_mut().chain(&mut self.written) {
+            version.spec.clear();
+        }
+        self.candidate.is_some()
+    }
+
     /// Returns what completion does.
     pub const fn outcome(&self) -> Outcome {
         match (&self.stable, &self.candidate) {

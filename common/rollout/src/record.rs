@@ -241,13 +241,13 @@ impl Rollout {
         all.any(|(key, own)| *key == document.key && *own == ResourceDigests::new(view, document))
     }
 
-    /// Returns one of its resources whose stable version `view` no longer has.
-    pub fn overwritten(&self, view: &View) -> Option<&ResourceKey> {
-        let mut all = self.keys().zip(&self.digests);
-        Some(
-            all.find(|(key, own)| own.stable != stored_digest(view, key))?
-                .0,
-        )
+    /// Returns its resources whose stable version `view` no longer has.
+    pub fn overwritten(&self, view: &View) -> Vec<ResourceKey> {
+        self.keys()
+            .zip(&self.digests)
+            .filter(|(key, digests)| digests.stable != stored_digest(view, key))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 
     /// Finishes the rollout if the state on which it was admitted is gone. Returns whether it did.
@@ -256,7 +256,7 @@ impl Rollout {
             // It may have been rolled back after the backup was taken.
             let message = "the store was restored from a backup";
             self.roll_back(RolloutPhase::Aborted, message, now);
-        } else if let Some(key) = self.overwritten(view).cloned() {
+        } else if let Some(key) = self.overwritten(view).into_iter().next() {
             self.supersede(&key, now);
         }
         self.status.phase.is_finished()

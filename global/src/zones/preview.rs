@@ -100,7 +100,7 @@ fn difference(before: FullSnapshot, after: FullSnapshot) -> BTreeMap<KindName, C
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use torii_api::resources::system_change::create;
     use torii_resource::format::{ReadOptions, from_text};
     use torii_resource::{Resource, Stamp};
@@ -108,7 +108,7 @@ mod tests {
 
     use super::*;
 
-    fn resource(yaml: &str) -> Resource {
+    pub(crate) fn resource(yaml: &str) -> Resource {
         let mut documents = from_text(yaml, "test", &ReadOptions::default()).unwrap();
         let parsed = documents.remove(0).resource;
         Resource {

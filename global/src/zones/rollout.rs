@@ -136,3 +136,56 @@ fn document(change: PlannedChange) -> Result<Document, String> {
         is_requested: false,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use torii_api_types::rollout::RolloutPhase;
+    use torii_rollout::RolloutDocuments;
+
+    use super::*;
+    use crate::zones::preview::tests::resource;
+
+    #[test]
+    fn staged_secret_reaches_only_zones_that_may_have_it() {
+        let secret = |data| {
+            resource(&format!(
+                "{{type: Secret, mesh: default, name: cert, data: {data}}}"
+            ))
+        };
+        let gateway = "{type: MeshGateway, mesh: default, name: edge, \
+            selectors: [{match: {kuma.io/service: edge, kuma.io/zone: east}}], conf: {listeners: \
+            [{port: 443, protocol: HTTPS, tls: {mode: TERMINATE, certificates: [{secret: cert}]}}]}}";
+        let mut stored = vec![
+            resource("{type: Mesh, name: default}"),
+            resource(gateway),
+            secret("YQ=="),
+        ];
+        let renewed = secret("Yg==");
+        let documents = vec![Document {
+            candidate: Some(Content::from(&renewed)),
+            key: renewed.key,
+            stable: None,
+            written: None,
+            is_requested: true,
+        }];
+        let mut rollout = Rollout {
+            has_started: true,
+            status: RolloutStatus {
+                name: "r".to_owned(),
+                phase: RolloutPhase::Progressing,
+                ..RolloutStatus::default()
+            },
+            ..Rollout::default()
+        };
+        rollout.set_documents(&stored.iter().cloned().collect::<View>(), &documents);
+        stored.push(rollout.to_resource("r"));
+        stored.push(RolloutDocuments(documents).to_resource("r"));
+        let view: View = stored.into_iter().collect();
+        for (zone, expected) in [("east", true), ("west", false)] {
+            let sent = ZoneRolloutView::for_zone(zone, &view).sent.unwrap();
+            let received = RunningRollout::decode(&sent).unwrap().documents;
+            let has_value = received.iter().any(|document| document.candidate.is_some());
+            assert_eq!(has_value, expected, "{zone}");
+        }
+    }
+}

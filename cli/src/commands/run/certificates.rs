@@ -11,7 +11,7 @@ use torii_auth::local_ca::{self, CA_CERTIFICATE};
 use torii_client::RestClient;
 use torii_resource::edge::{ACME_OPTION, ACMECertificate};
 use torii_resource::gateway_api::{NamespacedName, TLSSecret};
-use torii_resource::{JsonKind as _, labels};
+use torii_resource::{JsonKind as _, ResourceKey, labels};
 use torii_runtime::clock;
 
 use super::files::OWNER;
@@ -108,12 +108,13 @@ impl LocalCertificates {
         }
     }
 
-    /// Adds the missing Secrets to `manifests`, except those that somebody else has stored.
+    /// Adds the missing Secrets to `manifests`, except those that somebody else has stored. Returns their keys.
     pub(super) async fn add_missing(
         &mut self,
         manifests: &mut Manifests,
         global: &RestClient,
-    ) -> Result<(), Failure> {
+    ) -> Result<BTreeSet<ResourceKey>, Failure> {
+        let mut added = BTreeSet::new();
         let missing = missing_secrets(manifests);
         self.issued
             .retain(|hosts, _| missing.values().any(|wanted| wanted == hosts));
@@ -135,8 +136,13 @@ impl LocalCertificates {
                 "data": data,
             });
             manifests.append(&Manifests::from_text(to_yaml(&secret)?)?);
+            added.insert(ResourceKey::new(
+                TLSSecret::DESCRIPTOR.name,
+                "",
+                &name.resource_name(),
+            ));
         }
-        Ok(())
+        Ok(added)
     }
 
     fn issue(&mut self, hosts: BTreeSet<String>) -> Result<Value, Failure> {

@@ -224,7 +224,7 @@ impl Source {
             }
         };
         let client = admin.client().await?;
-        state
+        let local_certificates = state
             .certificates
             .add_missing(&mut manifests, &client)
             .await?;
@@ -232,6 +232,7 @@ impl Source {
         let writer = Writer {
             batch,
             global: &client,
+            local_certificates,
             processes,
             terminal,
         };

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use http::HeaderValue;
 use torii_api_types::rollout::{EMERGENCY_HEADER, RolloutParameters};
 use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
 use torii_resource::duration::DurationArg;
@@ -30,6 +31,8 @@ const PROPAGATION_TIMEOUT: DurationArg = DurationArg(Duration::from_secs(5));
 pub(super) struct Writer<'a> {
     pub(super) batch: BatchArgs,
     pub(super) global: &'a RestClient,
+    /// The Secrets that this process has issued from the local CA.
+    pub(super) local_certificates: BTreeSet<ResourceKey>,
     pub(super) processes: &'a Processes,
     pub(super) terminal: Terminal,
 }
@@ -95,12 +98,41 @@ impl Writer<'_> {
             .await
         {
             Err(Failure::Client(error)) if requires_rollout(&error) => {
-                Box::pin(self.roll_out(manifests)).await?
+                match Box::pin(self.renew_certificates(manifests)).await? {
+                    Some(applied) => applied,
+                    None => Box::pin(self.roll_out(manifests)).await?,
+                }
             }
             result => result?,
         };
         print_changes(&applied);
         Ok(applied)
+    }
+
+    /// Writes at once if only the certificates of the local CA change, as they do at each start.
+    async fn renew_certificates(
+        &self,
+        manifests: &Manifests,
+    ) -> Result<Option<BatchResponse>, Failure> {
+        if self.local_certificates.is_empty() {
+            return Ok(None);
+        }
+        let reason = HeaderValue::from_static("torii run renews its local certificates");
+        let client = self.global.clone().with_emergency(Some(reason));
+        let check = ApplyOptions {
+            skip_zones: true,
+            ..self.batch.options(true)
+        };
+        for change in send(&client, manifests, &check).await?.outcomes {
+            let key = ResourceKey::new(&change.kind, &change.mesh, &change.name);
+            if change.outcome != Outcome::Unchanged && !self.local_certificates.contains(&key) {
+                return Ok(None);
+            }
+        }
+        self.batch
+            .send(&client, manifests, false, self.terminal)
+            .await
+            .map(Some)
     }
 
     async fn roll_out(&self, manifests: &Manifests) -> Result<BatchResponse, Failure> {

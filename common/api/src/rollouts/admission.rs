@@ -15,6 +15,7 @@ use torii_store::{Change, ClusterVersion, Op, Proposal, ResourceChange, View};
 use super::duplicates::{newest_first, repeated_rollout};
 use super::read::can_read_all;
 use super::requirements::{Strategies, supersede};
+use super::secrets::is_used_by_control_plane;
 use crate::api::Api;
 use crate::authn::authz;
 use crate::resources::batch::put_intent;
@@ -161,7 +162,22 @@ impl Admission<'_> {
         // An old creation time would win over the resources that were created since.
         intents.iter_mut().for_each(|intent| intent.created = None);
         let admitted = self.admit(&author, &intents, owner(&rollout).as_ref());
-        let documents = admitted.map_err(describe)?.documents;
+        let AdmittedChange {
+            documents, results, ..
+        } = admitted.map_err(describe)?;
+        // The later write may have revoked a key, and no diff would show its return.
+        let overwritten = rollout.overwritten(view);
+        for result in &results {
+            if matches!(result.outcome, Outcome::Created | Outcome::Updated)
+                && Staging::of(&result.key) == Some(Staging::Secret)
+                && overwritten.contains(&result.key)
+            {
+                return Err(Problem::conflict(format!(
+                    "{} was deleted or changed after rollout {name} began, and a retry does not bring back an earlier secret. Apply the files again",
+                    result.key
+                )));
+            }
+        }
         if documents.is_empty() {
             let reason = format!(
                 "the change of rollout {name} is stored already, or prunes only what its owner no longer owns"
@@ -283,8 +299,10 @@ impl Admission<'_> {
                     secrets.push(intent.clone());
                     continue;
                 }
-                (Some(Staging::Secret), Outcome::Updated) => {
-                    "a secret cannot change in a rollout. Give the new content a new name and refer to that, or apply it without a rollout"
+                (Some(Staging::Secret), Outcome::Updated)
+                    if is_used_by_control_plane(view, &result.key) =>
+                {
+                    "the control plane itself uses it, so a change cannot be staged. Apply it first, by itself and without a rollout"
                 }
                 (Some(Staging::Impossible), outcome) if outcome != Outcome::Unchanged => {
                     "this kind cannot be staged. Apply it first, without a rollout"
@@ -344,9 +362,9 @@ fn document(change: &ResourceChange, intent: Option<&WriteOp>) -> Option<Documen
     let mut stable = change.before.as_deref().map(Content::from);
     match Staging::of(&change.key)? {
         Staging::Staged => {}
-        // The record outlives the secret.
-        Staging::Secret if change.after.is_none() => stable.as_mut()?.spec.clear(),
-        Staging::Secret | Staging::Impossible => return None,
+        // The record outlives the secret. A new one is stored at once.
+        Staging::Secret => stable.as_mut()?.spec.clear(),
+        Staging::Impossible => return None,
     }
     Some(Document {
         key: change.key.clone(),

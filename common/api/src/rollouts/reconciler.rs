@@ -14,6 +14,7 @@ use torii_store::{Change, Proposal, ResourceChange, View};
 
 use super::REPORT_INTERVAL;
 use super::admission::Admission;
+use super::secrets;
 use crate::api::Api;
 use crate::inspect::InsightSource;
 use crate::resources::system_change;
@@ -138,6 +139,11 @@ impl RolloutReconciler {
         }
         let mut proposal = admitted.unwrap_or_default();
         proposal.changes.push(rollout.to_change(view));
+        if rollout.status.phase == RolloutPhase::Completed {
+            proposal
+                .changes
+                .extend(secrets::erase(view, &rollout.status.name));
+        }
         proposal
     }
 }

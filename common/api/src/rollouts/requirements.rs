@@ -8,6 +8,7 @@ use torii_api_types::problem::Parameter;
 use torii_api_types::rollout::{EMERGENCY_HEADER, Signal};
 use torii_api_types::status::has_status;
 use torii_auth::Principal;
+use torii_resource::gateway_api::CABundle;
 use torii_resource::kinds::RolloutStrategy;
 use torii_resource::kinds::rollout_strategy::DEFAULT_STRATEGY;
 use torii_resource::meta::label;
@@ -15,12 +16,27 @@ use torii_resource::{JsonKind as _, Mode, Outcome, ResourceKey};
 use torii_rollout::{Document, Rollout, Staging};
 use torii_store::{Change, View};
 
+use super::secrets::is_used_by_control_plane;
 use crate::api::Api;
 use crate::resources::write::dry_run_result;
 use crate::server::problem::{Problem, title};
 
-/// The RolloutStrategies of a control plane, by name.
-pub(super) struct Strategies<'a>(BTreeMap<&'a str, RolloutStrategy>);
+/// Returns whether `requiredFor` covers a resource: a gateway, route, policy, certificate or key list.
+fn can_require_rollout(view: &View, key: &ResourceKey) -> bool {
+    let kind = key.kind.as_str();
+    match Staging::of(key) {
+        Some(Staging::Staged) => has_status(kind) || kind == CABundle::DESCRIPTOR.name,
+        // A rollout would also store a new one at once.
+        Some(Staging::Secret) => view.get(key).is_some() && !is_used_by_control_plane(view, key),
+        Some(Staging::Impossible) | None => false,
+    }
+}
+
+/// The RolloutStrategies of a control plane.
+pub(super) struct Strategies<'a> {
+    by_name: BTreeMap<&'a str, RolloutStrategy>,
+    view: &'a View,
+}
 
 impl<'a> Strategies<'a> {
     pub(super) fn new(view: &'a View) -> Self {
@@ -33,15 +49,16 @@ impl<'a> Strategies<'a> {
                 ))
             });
         let shipped = [(DEFAULT_STRATEGY, RolloutStrategy::shipped())];
-        Self(shipped.into_iter().chain(stored).collect())
+        Self {
+            by_name: shipped.into_iter().chain(stored).collect(),
+            view,
+        }
     }
 
     /// Returns the strategies of which a change to a resource must use one.
     fn required_for(&self, key: &ResourceKey) -> Vec<&'a str> {
-        let required = self.0.iter().filter(|(_, strategy)| {
-            strategy.is_required_for(key)
-                && has_status(key.kind.as_str())
-                && Staging::of(key) == Some(Staging::Staged)
+        let required = self.by_name.iter().filter(|(_, strategy)| {
+            strategy.is_required_for(key) && can_require_rollout(self.view, key)
         });
         required.map(|(name, _)| *name).collect()
     }
@@ -131,7 +148,7 @@ impl<'a> Strategies<'a> {
             Problem::invalid_field(title::REQUEST, "strategy", reason)
         };
         let missing = || invalid("does not exist. `torii get rolloutstrategies` lists them");
-        let mut strategy = self.0.get(name).cloned().ok_or_else(missing)?;
+        let mut strategy = self.by_name.get(name).cloned().ok_or_else(missing)?;
         if let Mode::Zone(zone) = mode {
             let stages = &mut strategy.stages;
             let count = stages.len();
@@ -162,7 +179,7 @@ pub(crate) fn check_plain_write(
     let strategies = LazyCell::new(|| Strategies::new(view));
     let staged = requested
         .iter()
-        .filter(|own| Staging::of(&own.key) == Some(Staging::Staged));
+        .filter(|change| can_require_rollout(view, &change.key));
     for change in staged.filter(|_| principal.emergency().is_none()) {
         let Some(&name) = strategies.required_for(&change.key).first() else {
             continue;

@@ -9,6 +9,7 @@ mod protection;
 mod prune;
 mod quota;
 mod reads;
+mod staged_secrets;
 mod writes;
 
 use axum::body::Body;

@@ -87,7 +87,7 @@ impl User<'_> {
         self.fixture.send(request).await
     }
 
-    async fn stores(&self, choice: &str, method: &str, path: &str, body: Option<&str>) {
+    pub(super) async fn stores(&self, choice: &str, method: &str, path: &str, body: Option<&str>) {
         let response = self.choosing(choice, method, path, body).await;
         assert_eq!(response.status, 200, "{body:?}\n{}", response.text());
     }
@@ -306,7 +306,7 @@ async fn tenant_cannot_read_the_environment_of_a_gateway() {
     User::admin(&fixture).applies(&document).await;
 }
 
-struct NoZones;
+pub(super) struct NoZones;
 
 impl InsightSnapshot for NoZones {
     fn zones(&self) -> Vec<ReportedZone> {
