@@ -29,12 +29,12 @@ def moved_routes(shop):
 
 def gateway_without_eu_2(shop):
     gateway = shop.site.gateway()
-    gateway["metadata"].setdefault("labels", {})["torii.io/zones"] = "eu-1"
+    gateway["metadata"].setdefault("annotations", {})["torii.io/zones"] = "eu-1"
     return [gateway]
 
 
-def roll_out(shop, zone, documents):
-    spec = {"baseline": "8s", "minRequests": 5, "onInsufficientTraffic": "Proceed", "stages": [{"zones": [zone], "bake": "20s"}]}
+def roll_out(shop, zone, documents, bake="20s"):
+    spec = {"baseline": "8s", "minRequests": 5, "onInsufficientTraffic": "Proceed", "stages": [{"zones": [zone], "bake": bake}]}
     shop.torii("apply", "-f", "-", documents=[{**STRATEGY, "spec": spec}])
     result = shop.run("apply", "-f", "-", "--owner=test", "--rollout=one-zone", "--expect=slow,silent", "--wait", "-o=json", documents=documents)
     assert result.stdout, result
@@ -53,7 +53,17 @@ def test_plan_knows_what_other_zones_would_offer(shop, load):
 
 @pytest.mark.parametrize("zone", ["eu-1", "eu-2"])
 def test_route_moves_to_another_service_with_canary_at_either_end(shop, load, zone):
-    rollout = roll_out(shop, zone, moved_routes(shop))
+    with Load(lambda: responder(get("eu-2"))):
+        rollout = roll_out(shop, zone, moved_routes(shop))
     assert rollout["phase"] == "Completed", rollout
     load.wait_for("eu-2")
     assert set(load.results) == {"eu-2"}, load.results
+
+
+def test_canary_that_closes_its_failover_port_fails_the_rollout(shop, load):
+    policy = shop.policy({"eu-1": ["us-1"]})
+    # Connections to the old port serve for up to 30 s.
+    with Load(lambda: responder(get("eu-2"))):
+        rollout = roll_out(shop, "eu-2", [policy], bake="90s")
+    assert rollout["phase"] == "Failed" and "canaries in zone eu-2" in rollout["message"], rollout
+    load.wait_for("eu-2")

@@ -2,6 +2,7 @@
 //! proxies, so a zone that is cut off still rolls back.
 
 mod attempt;
+mod failover;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use torii_api::resources::system_change;
 use torii_api::rollouts::wait_for_record;
 use torii_api_types::rollout::{RolloutZoneState, RolloutZoneStatus};
 use torii_index::ProxyId;
-use torii_resource::Revision;
+use torii_resource::{ResourceKey, Revision};
 use torii_rollout::{Record as _, Rollout, RunningRollout, ZoneVerdict};
 use torii_store::{Batch, Proposal, Store, View};
 
@@ -27,6 +28,7 @@ use crate::engine::ServedRollout;
 use crate::proxies::inventory::ProxyInventory;
 use crate::traffic::ProxyCollector;
 use attempt::{Attempt, Replica, zone_holder};
+use failover::FailoverWatch;
 
 /// The number of verdicts that are kept. One outlives its rollout, which a zone that has taken over may have
 /// yet to receive.
@@ -48,6 +50,7 @@ pub(crate) struct RolloutRunner {
 /// An attempt with its candidate.
 struct Run {
     attempt: Attempt,
+    failover: FailoverWatch,
     /// `None` if the zone receives no change.
     batch: Option<Arc<Batch>>,
     /// When the attempt's effect was computed, if that was for this batch.
@@ -74,6 +77,19 @@ impl Run {
 
     fn has_current_effect(&self) -> bool {
         self.compared_at == Some(self.occasion())
+    }
+
+    fn canary_gateways(&self) -> Vec<ResourceKey> {
+        let canaries = self.attempt.canaries();
+        let gateways = self
+            .attempt
+            .effect
+            .iter()
+            .flat_map(|effect| &effect.gateways);
+        gateways
+            .filter(|(_, gateway)| !gateway.proxies.is_disjoint(&canaries))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 
     /// Waits for the comparison in progress. Cancel safe.
@@ -135,14 +151,23 @@ impl RolloutRunner {
                         None => return,
                     },
                     Ok(()) = progress.changed(), if is_incomplete => break,
-                    _ = seconds.tick(), if is_running => {
-                        let reports = self.traffic.take();
-                        runs.iter_mut().for_each(|own| own.attempt.record_second(&reports));
-                    }
+                    _ = seconds.tick(), if is_running => self.record_second(&mut runs),
                     () = compared, if is_running => {}
                     Ok(()) = proxies_changed, if is_running => {}
                 }
             }
+        }
+    }
+
+    fn record_second(&self, runs: &mut [Run]) {
+        let reports = self.traffic.take();
+        let resolved = self.proxies.engine.resolved_statuses().borrow().clone();
+        for run in runs {
+            if let Some(resolved) = &resolved {
+                run.failover.set_gateways(&resolved.gateways);
+            }
+            run.failover.record_second(&run.attempt, &reports);
+            run.attempt.record_second(&reports);
         }
     }
 
@@ -155,6 +180,7 @@ impl RolloutRunner {
                 .position(|own| id(&own.attempt.rollout) == id(&rollout));
             let new = || Run {
                 attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
+                failover: FailoverWatch::default(),
                 batch: None,
                 compared_at: None,
                 compared_proxies: Vec::new(),
@@ -199,6 +225,8 @@ impl RolloutRunner {
         let has_blocked = runs.iter().any(|own| own.attempt.is_blocked);
         let statuses = Vec::from_iter(runs.iter().map(|run| RolloutZoneStatus {
             blocks_another: has_blocked && run.attempt.holds_zone(),
+            canary_gateways: run.canary_gateways(),
+            failover_errors: run.failover.errors.clone(),
             ..run.attempt.status(run.has_current_effect())
         }));
         let served = Vec::from_iter(runs.iter().filter_map(|run| {

@@ -1,5 +1,7 @@
 //! Staged rollouts: `/torii/rollouts` (decision 049).
 
+mod failover;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -10,6 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::batch::AppliedBatch;
 use crate::known_or_default;
+pub use failover::FailoverErrors;
 
 /// The request header with the reason why a write skips a required rollout.
 pub const EMERGENCY_HEADER: &str = "torii-emergency";
@@ -201,6 +204,10 @@ pub struct RolloutZoneStatus {
     pub alarms: Vec<SignalEvidence>,
     /// Whether another rollout waits for this one in the zone.
     pub blocks_another: bool,
+    /// The gateways of the `canaries`. Hidden from a user with limited access.
+    pub canary_gateways: Vec<ResourceKey>,
+    /// New errors on routes that can fail over to a zone of the rollout. Hidden from a user with limited access.
+    pub failover_errors: Vec<FailoverErrors>,
 }
 
 impl RolloutZoneStatus {

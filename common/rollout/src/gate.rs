@@ -3,6 +3,7 @@
 //! Real errors come in bursts, so no threshold tells a bad change from a scanner or a backend restart.
 //! The gate rolls back on every alarm, and fails the change only if the errors return with it twice.
 
+pub mod failover;
 mod scope;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -14,6 +14,7 @@ use torii_resource::kinds::RolloutStrategy;
 use torii_resource::kinds::rollout_strategy::InsufficientTraffic;
 use torii_resource::{ResourceKey, Revision};
 
+use crate::gate::failover::FailoverVerdict;
 use crate::record::Rollout;
 
 /// Time that a zone has to reconnect and report before its stage pauses.
@@ -163,10 +164,17 @@ impl Rollout {
             self.keep_zones(zones);
             return false;
         }
+        let failover = FailoverVerdict::of(zones);
+        if let FailoverVerdict::Failed(cause) = &failover {
+            self.roll_back(Phase::Failed, shorten(cause), now);
+            self.keep_zones(zones);
+            return false;
+        }
         let pause = self.pause_cause(zones);
         let is_over = self.is_promoted
             || !self.is_held
                 && pause.is_none()
+                && failover == FailoverVerdict::Healthy
                 && self.awaited(zones).all(|zone| self.is_done(zone));
         if is_over {
             return self.end_stage(zones, now);
@@ -300,6 +308,7 @@ impl Rollout {
         let kept = zones.into_iter().take(MAX_LISTED).map(|zone| {
             let kept = RolloutZoneStatus {
                 canaries: Vec::new(),
+                canary_gateways: Vec::new(),
                 ..zone.clone()
             };
             if serde_json::to_vec(&kept).is_ok_and(|json| json.len() <= MAX_ZONE_BYTES) {

@@ -245,6 +245,8 @@ impl ReportFilter {
     /// Filters a rollout whose resources the caller may read. Its alarms stay, because they explain it.
     pub(crate) fn rollout(&self, status: &mut RolloutStatus) {
         for zone in &mut status.zones {
+            zone.canary_gateways.clear();
+            zone.failover_errors.clear();
             if !zone.detail.is_empty() {
                 HIDDEN.clone_into(&mut zone.detail);
             }
