@@ -239,3 +239,12 @@ def test_other_user_does_not_restart_rolled_back_change(deployment, site):
     assert start(second) == name
     deployment.torii("delete", "accessrolebinding", author)
     assert start(second) != name
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_wait_ends_and_tells_paused_from_rolled_back(deployment, site):
+    command = ["apply", "-f", "-", "--owner=test", f"--rollout={deployment.strategy(PAUSE)}", "--wait"]
+    paused = deployment.run(*command, documents=[site.app("green")])
+    assert paused.returncode == 5 and "is paused" in paused.stderr, paused
+    assert "has not confirmed" not in deployment.torii("rollout", "abort")
+    assert deployment.run(*command, documents=[site.app("green")]).returncode == 3

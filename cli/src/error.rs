@@ -25,11 +25,13 @@ pub enum Exit {
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
     /// with `auth can-i`, the answer is no; with `migrate status --check`, a step remains; with
     /// `test`, a test fails; with `plan`, requests would fail or a zone is unknown; with a rollout, it
-    /// did not complete.
+    /// was rolled back.
     NotServed,
     /// 3: with `diff -f`, applying the files would change something; with `migrate compare`, a
     /// difference is blocking.
     Differs,
+    /// 5: the wait for a rollout ended, but the rollout is paused or may continue.
+    Unfinished,
     /// A specific code, such as that of a child process.
     Code(u8),
 }
@@ -42,6 +44,7 @@ impl Exit {
             Self::Error => 1,
             Self::Usage => 2,
             Self::NotServed | Self::Differs => 3,
+            Self::Unfinished => 5,
             Self::Code(code) => code,
         }
     }
@@ -94,9 +97,12 @@ pub enum Failure {
     /// The change was stored but is not served everywhere. The details have already been printed.
     #[error("the change is stored, but not every gateway serves it")]
     NotServed,
-    /// A rollout was rolled back, or the wait for it ended early.
+    /// A rollout was rolled back.
     #[error("{0}")]
     NotRolledOut(String),
+    /// The wait for a rollout ended before the rollout did.
+    #[error("{0}")]
+    RolloutUnfinished(String),
 }
 
 impl Failure {
@@ -105,6 +111,7 @@ impl Failure {
         match self {
             Self::Usage(_) => Exit::Usage,
             Self::NotServed | Self::NotRolledOut(_) => Exit::NotServed,
+            Self::RolloutUnfinished(_) => Exit::Unfinished,
             // The reader closed the pipe on purpose (`torii get … | head -1`).
             Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Success,
             _ => Exit::Error,
@@ -127,6 +134,8 @@ mod tests {
             (Failure::Usage("x".into()), 2),
             (Failure::Other("x".into()), 1),
             (Failure::NotServed, 3),
+            (Failure::NotRolledOut("x".into()), 3),
+            (Failure::RolloutUnfinished("x".into()), 5),
             (Failure::Output(io::ErrorKind::StorageFull.into()), 1),
             (Failure::Output(io::ErrorKind::BrokenPipe.into()), 0),
         ];

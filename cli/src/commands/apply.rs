@@ -36,8 +36,8 @@ Examples:
 All documents are applied atomically and stay stored even if --wait fails. --wait skips zones that have been
 disconnected for over a minute and Kuma zones, which do not report propagation. A warning names them.
 
-With --rollout, the change is stored only after its last stage, and --wait has no time limit unless you give one. The
-command exits with 3 if the same change was rolled back before, or if it waits and the rollout does not complete.";
+With --rollout, the change is stored only after its last stage. --wait without a value waits until the rollout ends or
+stays paused. The exit code is 3 if the change was rolled back, now or before, and 5 if the rollout is paused or still runs.";
 
 /// Create, update or prune resources from files
 #[derive(Args, Debug)]

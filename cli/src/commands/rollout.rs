@@ -40,7 +40,8 @@ rollout. DETECTABLE is the smallest share of failed requests that the traffic so
 Exit codes with --wait:
   0  the rollout completed, and its revision is in effect
   1  the rollout was not found, or the control plane is unreachable at the start
-  3  the rollout was rolled back, has not ended in time or can no longer be read, or its revision is not in effect";
+  3  the rollout was rolled back, or its revision is not in effect
+  5  the rollout is paused, has not ended in time, or can no longer be read";
 
 /// Show and control staged rollouts
 #[derive(Args, Debug)]
@@ -109,7 +110,7 @@ struct EmergencyTarget {
 #[derive(Args, Debug)]
 #[command(
     after_help = STATUS_EXAMPLES,
-    mut_arg("wait", |wait| wait.help("Wait until the rollout ends, for at most this long (no limit if no value is given)"))
+    mut_arg("wait", |wait| wait.help("Wait until the rollout ends, for at most this long (without a value: until it stays paused)"))
 )]
 struct ShowRollout {
     /// Also show the changed lines of each resource

@@ -19,11 +19,16 @@ const OUTAGE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Lifetime of one watch. A node that is cut off from its peers keeps a watch open, without changes.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Time without progress that ends a wait without a limit: for a paused rollout, and for any other. A pause
+/// for a zone that elects a leader ends sooner.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Updates `rollout` and prints its progress until it is finished.
 ///
 /// # Errors
-/// Fails if `limit` passes first, or the rollout can no longer be read.
+/// Fails if `limit` passes first, or the rollout can no longer be read. Without a limit, fails if it
+/// stays paused or makes no progress.
 pub(crate) async fn follow(
     client: &RestClient,
     rollout: &mut RolloutStatus,
@@ -34,6 +39,9 @@ pub(crate) async fn follow(
         rollout,
         progress: Progress::new(terminal),
         updated_at: Instant::now(),
+        has_limit: limit.is_some(),
+        position: (0, 0, 0),
+        advanced_at: Instant::now(),
         headline: String::new(),
         zones: BTreeMap::new(),
     };
@@ -41,12 +49,16 @@ pub(crate) async fn follow(
     let result = timeout(limit.0, Box::pin(follower.run(client))).await;
     follower.progress.done();
     let cause = match result {
-        Ok(Ok(())) => return Ok(()),
+        Ok(Ok(())) if rollout.phase.is_finished() => return Ok(()),
+        Ok(Ok(())) if rollout.phase == RolloutPhase::Paused => {
+            "the rollout is paused, and its change is not stored yet".to_owned()
+        }
+        Ok(Ok(())) => "the rollout has made no progress for an hour, but continues".to_owned(),
         Ok(Err(error)) => format!("the state of the rollout is unknown: {}", error.summary()),
         Err(_) => format!("stopped waiting after {limit}, but the rollout continues"),
     };
     let hint = format!("run `torii rollout status {} --wait`", rollout.name);
-    Err(Failure::NotRolledOut(format!("{cause}; {hint}")))
+    Err(Failure::RolloutUnfinished(format!("{cause}; {hint}")))
 }
 
 /// Checks that a finished rollout has stored its change.
@@ -67,6 +79,10 @@ struct Follower<'a> {
     rollout: &'a mut RolloutStatus,
     progress: Progress,
     updated_at: Instant,
+    has_limit: bool,
+    /// The furthest attempt, stage and total bake time so far, and when the rollout got there.
+    position: (u32, usize, u64),
+    advanced_at: Instant,
     /// What was last printed about the rollout, and about each zone.
     headline: String,
     zones: BTreeMap<String, RolloutZoneState>,
@@ -83,21 +99,34 @@ impl Follower<'_> {
                 }
                 self.print_headline("waiting for the control plane".to_owned());
                 sleep(RETRY_DELAY).await;
+            } else if self.time_left().is_zero() {
+                break;
             }
         }
         Ok(())
     }
 
+    /// Returns how much longer to wait for progress.
+    fn time_left(&self) -> Duration {
+        let allowed = match self.rollout.phase {
+            _ if self.has_limit => Duration::MAX,
+            RolloutPhase::Paused => PAUSE_TIMEOUT,
+            _ => STALL_TIMEOUT,
+        };
+        allowed.saturating_sub(self.advanced_at.elapsed())
+    }
+
     /// Follows one stream. If that does not show the end, reads the rollout, which fails if it is gone.
     async fn watch(&mut self, client: &RestClient) -> Result<(), ClientError> {
         let name = self.rollout.name.clone();
+        let lifetime = WATCH_TIMEOUT.min(self.time_left());
         let watch = client.watch_rollouts(|list: RolloutList| {
             if let Some(next) = list.items.into_iter().find(|own| own.name == name) {
                 self.update(next);
             }
             ready(!self.rollout.phase.is_finished())
         });
-        timeout(WATCH_TIMEOUT, watch).await.unwrap_or(Ok(()))?;
+        timeout(lifetime, watch).await.unwrap_or(Ok(()))?;
         if !self.rollout.phase.is_finished() {
             sleep(RETRY_DELAY).await;
             self.update(client.rollout(&name).await?);
@@ -110,6 +139,12 @@ impl Follower<'_> {
         // A node that is behind can still have the end of an earlier attempt.
         if next.attempt < self.rollout.attempt {
             return;
+        }
+        let baked = next.zones.iter().map(|zone| zone.baked_seconds);
+        let position = (next.attempt, next.stage, baked.fold(0, u64::saturating_add));
+        if next.phase == RolloutPhase::Progressing && position > self.position {
+            self.position = position;
+            self.advanced_at = self.updated_at;
         }
         // The caller prints the end.
         if !next.phase.is_finished() {
