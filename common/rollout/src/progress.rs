@@ -19,6 +19,8 @@ use crate::record::Rollout;
 
 /// Time that a zone has to reconnect and report before its stage pauses.
 const REPORT_GRACE_MS: u64 = 15_000;
+/// Time that a connected zone has to confirm a rollback.
+const ROLLBACK_GRACE_SECONDS: u64 = 2;
 /// Maximum number of entries in `unverified`, and of zones that a finished rollout keeps.
 const MAX_LISTED: usize = 100;
 /// Maximum size of the status of one zone that a finished rollout keeps, and of a text in it.
@@ -120,12 +122,14 @@ impl Rollout {
         &self,
         zones: &[ReportedZone],
         revision: Revision,
+        now: Timestamp,
     ) -> Vec<RolloutZoneStatus> {
+        let is_overdue = seconds_since(self.phase_since, now) >= ROLLBACK_GRACE_SECONDS;
         let name = &self.status.name;
         let behind = zones.iter().filter(|zone| {
             zone.kind != ZoneKind::Kuma
                 && zone.revision < revision.0
-                && (zone.connected != Some(true) || !zone.fence_reason.is_empty())
+                && (is_overdue || zone.connected != Some(true) || !zone.fence_reason.is_empty())
         });
         let statuses = behind.map(|zone| {
             let message = format!(
@@ -382,7 +386,7 @@ impl Rollout {
     pub fn roll_back(&mut self, phase: Phase, cause: &str, now: Timestamp) {
         let name = &self.status.name;
         let message = format!(
-            "{cause}. The change is rolled back; `torii rollout retry {name}` starts it again"
+            "{cause}. The change is not stored; `torii rollout retry {name}` starts it again"
         );
         self.set_phase(phase, message, now);
     }

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use jiff::Timestamp;
 use torii_api_types::rollout::{
     RolloutCommand, RolloutPhase, RolloutStatus, RolloutZoneState, RolloutZoneStatus,
 };
-use torii_resource::Outcome;
+use torii_resource::{Mode, Outcome};
 use torii_rollout::{CommandRefused, Record as _, Rollout, ZoneVerdict};
 use torii_runtime::clock;
 use torii_store::{Change, Proposal, Store, View};
 
+use super::REPORT_INTERVAL;
 use super::admission::{Admission, user_name};
 use super::read::{RolloutReader, wait_for_record};
 use super::requirements::Strategies;
@@ -45,7 +47,7 @@ pub(super) async fn command(
     UrlPath((name, command)): UrlPath<(String, RolloutCommand)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    let mut reader = RolloutReader::new(&request, zones);
+    let mut reader = RolloutReader::new(&request, zones.clone());
     let mut first_seen = None;
     let committed = write::commit_planned(&request.api, &request.principal, |view| {
         let status = reader.get(view, &name)?;
@@ -72,7 +74,25 @@ pub(super) async fn command(
         note_staged(&request.api.store, &name);
     }
     let view = settle(&request.api.store, &name).await;
+    if command == RolloutCommand::Abort && *request.api.mode == Mode::Global {
+        // The response names the zones that are too late.
+        let _ = tokio::time::timeout(SETTLE_TIMEOUT, wait_for_rollback(&view, &name, &zones)).await;
+    }
     Ok(Json(reader.get(&view, &name)?).into_response())
+}
+
+/// Waits until every zone that could have canaries has the end of a rollout.
+async fn wait_for_rollback(view: &View, name: &str, zones: &InsightSource) -> Option<()> {
+    let record = view.get(&Rollout::key(name))?;
+    let rollout = Rollout::from_record(record).filter(|rollout| rollout.has_started)?;
+    let revision = record.modified.revision;
+    while !rollout
+        .zones_without_rollback(&zones.0.zones(), revision, Timestamp::MAX)
+        .is_empty()
+    {
+        tokio::time::sleep(REPORT_INTERVAL).await;
+    }
+    Some(())
 }
 
 fn plan(

@@ -98,7 +98,8 @@ impl RolloutReader {
                 && status.phase != RolloutPhase::Completed
                 && *self.api.mode == Mode::Global
             {
-                for behind in rollout.zones_without_rollback(&zones, revision) {
+                for behind in rollout.zones_without_rollback(&zones, revision, clock::now()) {
+                    status.message += &format!(". Zone {}: {}", behind.zone, behind.message);
                     status.zones.retain(|own| own.zone != behind.zone);
                     status.zones.insert(0, behind);
                 }

@@ -224,11 +224,28 @@ fn zone_that_missed_rollback_is_named() {
         revision,
         ..ReportedZone::default()
     });
-    let named = rollout.zones_without_rollback(&zones, Revision(7));
+    let named = rollout.zones_without_rollback(&zones, Revision(7), at(1));
     assert_eq!(
         Vec::from_iter(named.into_iter().map(|own| own.zone)),
         ["east"]
     );
+}
+
+#[test]
+fn frozen_zone_that_missed_rollback_is_named() {
+    let rollout = &mut started(json!({"stages": [{}]}));
+    command(rollout, Abort);
+    let zones = [ReportedZone {
+        connected: Some(true),
+        revision: 6,
+        ..ReportedZone::default()
+    }];
+    let named = [1, 3].map(|second| {
+        rollout
+            .zones_without_rollback(&zones, Revision(7), at(second))
+            .len()
+    });
+    assert_eq!(named, [0, 1]);
 }
 
 fn queued_by(author: &str) -> Rollout {
