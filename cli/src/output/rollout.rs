@@ -85,7 +85,11 @@ pub(crate) fn render(rollout: &RolloutStatus, color: bool) -> String {
         list("alarms", alarms),
         list(
             "not verified",
-            rollout.unverified.iter().cloned().chain(unknown),
+            rollout
+                .unverified
+                .iter()
+                .cloned()
+                .chain(unknown.filter(|text| !rollout.unverified.contains(text))),
         ),
     ];
     sections.retain(|section| !section.is_empty());
