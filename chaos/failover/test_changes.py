@@ -67,3 +67,10 @@ def test_canary_that_closes_its_failover_port_fails_the_rollout(shop, load):
         rollout = roll_out(shop, "eu-2", [policy], bake="90s")
     assert rollout["phase"] == "Failed" and "canaries in zone eu-2" in rollout["message"], rollout
     load.wait_for("eu-2")
+
+
+def test_wait_warns_only_about_zone_that_stays_unknown(shop):
+    for target in ["eu-2", "misspelled"]:
+        shop.serve(shop.policy())
+        result = shop.run("apply", "-f", "-", "--owner=test", "--wait", documents=[shop.policy({"eu-1": [target]})])
+        assert result.returncode == 0 and ("UnknownZone" in result.stderr) == (target == "misspelled"), result

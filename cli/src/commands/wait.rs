@@ -29,6 +29,11 @@ Exit codes with --wait:
 
 const DEFAULT_TIMEOUT: DurationArg = DurationArg(Duration::from_secs(30));
 
+/// Zones publish their failover ports only once they serve a policy, so a new warning about one is checked
+/// again: this often, and after this time.
+const FAILOVER_CHECKS: usize = 10;
+const FAILOVER_INTERVAL: Duration = Duration::from_millis(300);
+
 /// Maximum number of proxies that the success message names.
 const MAX_NAMED_PROXIES: usize = 8;
 
@@ -173,7 +178,7 @@ impl Wait {
             false
         };
         // The change is already stored, so a failed request only makes the outcome unknown.
-        let status = match client
+        let mut status = match client
             .watch_propagation(revision, &change, timeout.0, on_status)
             .await
         {
@@ -181,6 +186,18 @@ impl Wait {
             Ok(None) => unknown(revision, "no response"),
             Err(error) => unknown(revision, &error.to_string()),
         };
+        for _ in 0..FAILOVER_CHECKS {
+            if !status.done || !has_new_failover_warning(&status, &change) {
+                break;
+            }
+            tokio::time::sleep(FAILOVER_INTERVAL).await;
+            let check = client.watch_propagation(revision, &change, FAILOVER_INTERVAL, |_| false);
+            if let Ok(Some(later)) = Box::pin(check).await
+                && later.done
+            {
+                status = later;
+            }
+        }
         if let Some(progress) = &mut progress {
             progress.done();
         }
@@ -190,6 +207,18 @@ impl Wait {
             status,
         }
     }
+}
+
+fn has_new_failover_warning(status: &PropagationStatus, change: &WaitRequest) -> bool {
+    let Some(known) = &change.known_problems else {
+        return false;
+    };
+    status.problems.iter().any(|problem| {
+        problem.code == ProblemCode::FailoverUnavailable
+            && !known
+                .iter()
+                .any(|old| old.code == problem.code && old.resource == problem.resource)
+    })
 }
 
 fn unknown(revision: u64, cause: &str) -> PropagationStatus {
