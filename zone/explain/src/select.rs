@@ -48,9 +48,16 @@ pub(crate) fn listener<'m>(
                 format!("port {default} is the default for {}", request.scheme()),
             ),
             None => {
-                let mut same_scheme = served()
-                    .filter(|candidate| !candidate.is_udp() && uses_tls(candidate) == request.tls);
-                let only = same_scheme.next().filter(|_| same_scheme.next().is_none());
+                let mut same_scheme: Vec<_> = served()
+                    .filter(|candidate| !candidate.is_udp() && uses_tls(candidate) == request.tls)
+                    .collect();
+                if same_scheme.iter().copied().any(serves_http) {
+                    same_scheme.retain(|candidate| serves_http(candidate));
+                }
+                let only = match same_scheme[..] {
+                    [only] => Some(only),
+                    _ => None,
+                };
                 let reason = format!(
                     "no port was given, and this is the only {} listener",
                     request.scheme()
@@ -94,6 +101,13 @@ pub(crate) fn no_listener(request: &GatewayRequest, step: &TraceStep) -> Request
         ),
     };
     RequestOutcome::Closed { reason }
+}
+
+fn serves_http(listener: &Listener) -> bool {
+    listener
+        .chains
+        .iter()
+        .any(|chain| matches!(chain.traffic, Traffic::Http { .. }))
 }
 
 pub(crate) fn uses_tls(listener: &Listener) -> bool {

@@ -322,3 +322,18 @@ fn limits_name_target_ref_policy_of_each_value() {
         ]
     );
 }
+
+#[test]
+fn url_without_port_prefers_http_listener_to_tcp_listener() {
+    let listeners = "listeners: [{port: 5432, protocol: TCP, tags: {side: db}},";
+    let resources = RESOURCES.replace("listeners: [", listeners) + "---
+{type: MeshGatewayRoute, name: db, selectors: [{match: {side: db}}], conf: {tcp: {rules: [{backends: [{destination: {kuma.io/service: blue}}]}]}}}";
+    for (url, port) in [("http://x.com/api", "8080"), ("tcp://x.com:5432", "5432")] {
+        let chosen = explain_url_with(&resources, url, &[])
+            .listener
+            .chosen
+            .unwrap();
+        assert!(chosen.name.contains(port), "{url}");
+    }
+    assert!(GatewayRequest::get("tcp://x.com").is_err());
+}

@@ -64,7 +64,7 @@ impl GatewayRequest {
     /// as the SNI.
     ///
     /// # Errors
-    /// Returns an error if `url` is not a valid `http` or `https` URL.
+    /// Returns an error if `url` is not a valid `http` or `https` URL, or `tcp://HOST:PORT`.
     pub fn get(url: &str) -> Result<Self, UrlError> {
         let invalid = |reason| UrlError {
             url: url.to_owned(),
@@ -74,7 +74,7 @@ impl GatewayRequest {
             .split_once("://")
             .ok_or_else(|| invalid("must start with http:// or https://"))?;
         let tls = match scheme.to_ascii_lowercase().as_str() {
-            "http" => false,
+            "http" | "tcp" => false,
             "https" => true,
             _ => return Err(invalid("must start with http:// or https://")),
         };
@@ -96,6 +96,9 @@ impl GatewayRequest {
             ));
         }
         let port = match port {
+            None | Some("") if scheme.eq_ignore_ascii_case("tcp") => {
+                return Err(invalid("needs a port, as in tcp://example.com:5432"));
+            }
             None | Some("") => None,
             Some(digits) => match digits.parse::<u16>() {
                 Ok(port) if port > 0 => Some(port),
