@@ -80,7 +80,7 @@ def drain_under_clients(shop):
         ready = Load(lambda: request(GATEWAYS[zone], "/ready", port=9902).status, pause=0.2)
         with open_websocket(zone) as websocket, Load(KeepAliveClient(GATEWAYS[zone]), pause=0.05) as client, ready:
             client.wait_for(zone, count=100)
-            result = shop.drain(zone, f"--close-connections-after={balancer.SECONDS + 2}s", "--wait", "--timeout=3m")
+            result = shop.drain(zone, f"--close-connections-after={balancer.SECONDS + 2}s", "--wait=3m")
             assert result.returncode == 0, result
             client.wait_for(*others)
             wait_until(lambda: {zone_of_port(port) for port in page.evaluate("results.slice(-10)")} <= others, 120)

@@ -19,7 +19,7 @@ def test_07_wait_fails_without_a_balancer(shop):
     shop.wait_for_table("healthy", "healthy", "healthy")
     with Load(lambda: responder(get("eu-1"))) as load:
         load.wait_for("eu-1", count=200)
-        result = shop.drain("eu-1", "--close-connections-after=1s", "--wait", "--timeout=20s")
+        result = shop.drain("eu-1", "--close-connections-after=1s", "--wait=20s")
         assert result.returncode == 3 and "did not fall" in result.stderr, result
         wait_until(lambda: get("eu-1").headers["connection"] == "close")
     assert set(load.results) == {"eu-1"} and health_of_zones() == [503, 200, 200]

@@ -48,7 +48,7 @@ Example:
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time in which a connected zone and its gateways must apply an order.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The default of `--timeout`, counted from the time at which clients are asked to reconnect.
+/// The default of `--wait`, counted from the time at which clients are asked to reconnect.
 const WAIT_AFTER_CLOSING: Duration = Duration::from_secs(300);
 
 /// Move clients to other zones without failing a request
@@ -67,13 +67,11 @@ pub(super) struct Drain {
     #[arg(long)]
     force: bool,
 
-    /// Wait until the zone's traffic has fallen
-    #[arg(long)]
-    wait: bool,
-
-    /// Time after which --wait fails [default: 5m after clients are asked to reconnect]
-    #[arg(long, value_name = "DURATION", requires = "wait")]
-    timeout: Option<DurationArg>,
+    /// Wait until the zone's traffic has fallen, for at most this long (without a value: until 5m after
+    /// clients are asked to reconnect)
+    #[arg(long, value_name = "DURATION", require_equals = true)]
+    #[allow(clippy::option_option, reason = "clap's type for an optional value")]
+    wait: Option<Option<DurationArg>>,
 
     /// Percentage of the earlier request rate at which --wait succeeds
     #[arg(long, value_name = "PERCENT", default_value_t = 1, requires = "wait", value_parser = clap::value_parser!(u8).range(0..100))]
@@ -162,11 +160,11 @@ impl Drain {
                 proxy.id
             );
             error::warn(&message, terminal);
-            if self.wait {
+            if self.wait.is_some() {
                 return order.finish(Exit::NotServed);
             }
         }
-        let (Some(drain), true) = (&zone.drain, self.wait) else {
+        let (Some(drain), Some(limit)) = (&zone.drain, self.wait) else {
             if let Some(drain) = &zone.drain {
                 let time = drain.close_connections_at;
                 order.say(&format!("clients are asked to reconnect from {time}"))?;
@@ -179,7 +177,7 @@ impl Drain {
             drain,
             threshold: self.threshold,
         };
-        let deadline = match self.timeout {
+        let deadline = match limit {
             Some(timeout) => started + timeout.0,
             None => Instant::now() + watch.time_until_closing() + WAIT_AFTER_CLOSING,
         };

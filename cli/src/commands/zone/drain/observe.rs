@@ -144,7 +144,7 @@ impl TrafficWatch<'_> {
                 self.threshold
             )),
             (false, false) => Some(format!(
-                "--timeout ended before clients were asked to reconnect. Zone {name} stays drained"
+                "--wait ended before clients were asked to reconnect. Zone {name} stays drained"
             )),
         };
         Ok((Some(traffic), failure))
