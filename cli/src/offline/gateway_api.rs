@@ -21,7 +21,7 @@ use torii_status_proto::status::v1::Severity;
 /// The address of a generated proxy, from a range for documentation (RFC 5737).
 const ADDRESS: &str = "192.0.2.1";
 
-/// Adds a proxy for each Gateway that has none, and the labels that the objects would have in a zone.
+/// Adds a proxy for each Gateway that has none, and the names and labels that the objects would have in a zone.
 pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
     let is_global = resources.iter().any(|resource| {
         resource.key.kind.as_str() == Gateway::DESCRIPTOR.name
@@ -41,6 +41,9 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
         if is_global && !is_service && !labels.contains_key(common::ORIGIN) {
             labels.insert(common::ORIGIN, ORIGIN_GLOBAL);
         }
+        if !is_service && labels.get(common::ORIGIN) == Some(ORIGIN_GLOBAL) {
+            rename_as_copy(Arc::make_mut(object));
+        }
     }
     let served = proxies(resources);
     let gateways = resources
@@ -53,6 +56,17 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
     });
     let generated: Vec<_> = generated.collect();
     resources.extend(generated);
+}
+
+/// Gives a global object its name in a zone, under which global policies look for their targets.
+fn rename_as_copy(object: &mut Resource) {
+    let display_name = match object.label(common::NAMESPACE) {
+        Some(_) => SourceMeta::of(object).name.name.to_string(),
+        None => object.display_name().to_owned(),
+    };
+    object.labels.insert(common::DISPLAY_NAME, display_name);
+    let original = gateway_api::original_name(object.key.kind.as_str(), &object.key.name);
+    object.key.name = gateway_api::copy_name(original);
 }
 
 /// Returns one proxy for each Gateway that a Dataplane names in its tags.

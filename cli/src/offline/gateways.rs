@@ -53,6 +53,7 @@ impl Gateways {
             let rendered = render_builtin_gateway(&view);
             let observed = Observations {
                 now: Some(now.as_second()),
+                assumes_endpoints: true,
                 diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
                 ..Observations::default()
             };

@@ -375,3 +375,30 @@ fn refused_routes_and_references_are_reported() {
         }
     }
 }
+
+#[test]
+fn policies_of_global_gateway_apply() {
+    use torii_api_types::explain::{GatewayRequest, GatewaySelector, RequestOutcome};
+    let text = "
+{type: Gateway, name: edge.shop, spec: {gatewayClassName: torii-global, listeners: [{name: web, port: 80, protocol: HTTP}]}}
+---
+{type: HTTPRoute, name: web.shop, spec: {parentRefs: [{name: edge}], rules: [{matches: [{path: {value: PREFIX}}], backendRefs: [{name: web, port: 80}]}]}}
+---
+{type: GlobalTrafficPolicy, name: edge.shop, spec: {targetRefs: [{kind: Gateway, name: edge}]}}
+---
+{type: AuthenticationPolicy, name: web.shop, spec: {targetRefs: [{kind: HTTPRoute, name: web}], apiKey: {secretRef: {name: keys}}}}
+";
+    let health = "/.well-known/torii/health";
+    for (prefix, path, status) in [("/", health, 200), ("/v1", health, 503), ("/", "/", 401)] {
+        let documents = universal::parse(&text.replace("PREFIX", prefix), "test").unwrap();
+        let gateways = Gateways::new(&documents, None, jiff::Timestamp::UNIX_EPOCH).unwrap();
+        let request = GatewayRequest::get(&format!("http://shop.example{path}")).unwrap();
+        let evaluation = gateways
+            .evaluate(&GatewaySelector::default(), &request)
+            .unwrap();
+        assert!(
+            matches!(&evaluation.outcome, RequestOutcome::Answered(reply) if reply.status == status),
+            "{prefix} {path}: {evaluation:?}"
+        );
+    }
+}

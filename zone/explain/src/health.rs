@@ -55,6 +55,20 @@ impl<'a> HealthCheck<'a> {
                 (503, format!("{reason}; requests fail over to {zones}"))
             }
         };
+        self.reply_with(status, &cause)
+    }
+
+    /// Returns the answer while all backends are healthy, or `None` if it does not depend on them.
+    pub(crate) fn assumed_reply(self) -> Option<LocalReply> {
+        let rules = self.condition.rules();
+        if self.endpoint.is_drained || rules.iter().all(|rule| rule.clusters.is_empty()) {
+            return None;
+        }
+        let cause = "routes serve the required paths, and their backends are assumed to be healthy";
+        Some(self.reply_with(200, cause))
+    }
+
+    fn reply_with(self, status: u16, cause: &str) -> LocalReply {
         let policy = &self.endpoint.source.resource;
         let reason =
             format!("the health endpoint of {policy} answers, without any policy: {cause}");

@@ -21,6 +21,8 @@ pub type RouteFailure<'a> = &'a dyn Fn(&ResourceKey, &ResourceKey) -> Option<Str
 pub struct Observations<'a> {
     /// The current time in seconds since the Unix epoch, for the dates of certificates.
     pub now: Option<i64>,
+    /// Whether health endpoints count all backends as healthy, because files rarely list endpoints.
+    pub assumes_endpoints: bool,
     /// Why the proxy cannot be relied on at all, such as being disconnected.
     pub proxy_failure: Option<String>,
     /// The errors and warnings from rendering the proxy, which `torii status` lists too.
@@ -44,6 +46,12 @@ impl Observations<'_> {
     ) {
         if let Some((health, failure)) = reached.health.zip(self.endpoint_failure) {
             let reply = health.reply(gateway, |service, own| failure(service, own).is_some());
+            *outcome = RequestOutcome::Answered(reply);
+        }
+        if self.assumes_endpoints
+            && let Some(health) = reached.health
+            && let Some(reply) = health.assumed_reply()
+        {
             *outcome = RequestOutcome::Answered(reply);
         }
         if let Some(failure) = self.failure(gateway, reached, request) {

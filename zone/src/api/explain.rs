@@ -91,6 +91,7 @@ impl ProxyQueryHandler {
             let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 now: Some(clock::now().as_second()),
+                assumes_endpoints: false,
                 proxy_failure: proxy_failure(id, &status).or(missing_reports),
                 diagnostics: [
                     rendered.errors,
