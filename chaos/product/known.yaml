@@ -30,13 +30,6 @@ D3:
   history:
     steps: [set-backend shop checkout wrong, roll-out everywhere, finish-rollout]
 
-D11:
-  summary: A plan succeeds for a change that it could know to be an outage.
-  symptoms:
-    - {checks: [failed-after-plan], when: [own lockout | bad-certificate | breaking-patch]}
-  history:
-    steps: [protect shop admin nobody, plan-and-apply]
-
 D7:
   summary: A backend that hangs or answers 503 never fails over.
   symptoms:

@@ -8,7 +8,7 @@ mod candidate;
 pub(crate) mod containment;
 mod disconnected;
 mod handle;
-mod hostnames;
+pub(crate) mod hostnames;
 pub(crate) mod last_known_good;
 pub(crate) mod membership;
 pub(crate) mod overlay;

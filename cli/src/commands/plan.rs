@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use torii_api_types::plan::{PlanEffects, PlanParameters, SampledRoute};
+use torii_api_types::plan::{PlanEffects, PlanObjection, PlanParameters, SampledRoute};
 use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
 use torii_resource::edge::OnUnprotected;
@@ -37,10 +37,10 @@ Samples have a method, host and path, and only admins may see them. Other users 
 A zone that does not answer, a Kuma zone and a proxy without samples are listed as unknown.
 
 Exit codes:
-  0  no sampled request that was served would fail, and every zone answered
+  0  the plan found nothing that would fail, and every zone answered
   1  a document would be rejected, or the control plane is unreachable
   2  the command line is invalid, or the files have no resources
-  3  a request that was served would fail, one would lose a restriction as a side effect, or a zone is unknown
+  3  requests or health checks would fail, the change adds an error, a restriction is lost as a side effect, or a zone is unknown
   4  with --detailed-exit-code: the files change something else";
 
 /// Output format of a plan.
@@ -89,7 +89,7 @@ pub(crate) struct ShowPlan {
 
 #[derive(Args, Debug)]
 struct ExitArgs {
-    /// Do not exit with 3 if a request that was served would fail
+    /// Do not exit with 3 if requests or health checks would fail, or the change adds an error
     #[arg(long)]
     allow_breaking: bool,
 
@@ -106,15 +106,29 @@ struct ExitArgs {
 }
 
 impl ExitArgs {
-    fn exit(&self, resources: &BatchResponse, effects: &PlanEffects) -> Exit {
-        let is_breaking = effects.replay.as_ref().is_some_and(|own| own.breaking > 0);
-        let has_unknown_zone = effects.unknown.iter().any(|own| own.proxy.is_empty());
-        let is_refused = !effects.unprotected.side_effects.is_empty()
-            && self.unprotected.choice() == OnUnprotected::Refuse;
-        if is_refused
-            || is_breaking && !self.allow_breaking
-            || has_unknown_zone && !self.allow_unknown_zones
-        {
+    /// Describes the objections that no flag accepts.
+    fn failures(&self, effects: &PlanEffects) -> Vec<String> {
+        let mut failures = Vec::new();
+        for objection in effects.objections() {
+            let (is_allowed, flag) = match objection {
+                PlanObjection::Breaking(_) => (self.allow_breaking, "--allow-breaking"),
+                PlanObjection::Unprotected => (
+                    self.unprotected.choice() != OnUnprotected::Refuse,
+                    "--allow-unprotected",
+                ),
+                PlanObjection::UnknownZone(_) => {
+                    (self.allow_unknown_zones, "--allow-unknown-zones")
+                }
+            };
+            if !is_allowed {
+                failures.push(format!("{objection}. To accept this, pass {flag}"));
+            }
+        }
+        failures
+    }
+
+    fn exit(&self, resources: &BatchResponse, failures: &[String]) -> Exit {
+        if !failures.is_empty() {
             Exit::NotServed
         } else if self.detailed_exit_code && !resources.outcomes.is_empty() {
             Exit::Code(4)
@@ -158,7 +172,8 @@ impl ShowPlan {
             let message = format!("wrote {count} tests to {}", path.display());
             error::note(&message, terminal);
         }
-        let exit = self.exit.exit(&resources, &effects);
+        let failures = self.exit.failures(&effects);
+        let exit = self.exit.exit(&resources, &failures);
         let document = |resources, format| {
             let (resources, effects) = (&diff::redact_secrets(resources), &effects);
             print_document(&PlanOutput { resources, effects }, format)
@@ -166,9 +181,11 @@ impl ShowPlan {
         match self.output {
             PlanFormat::Json => document(resources, OutputFormat::Json),
             PlanFormat::Yaml => document(resources, OutputFormat::Yaml),
-            PlanFormat::Markdown => print(&Report::new(&resources, &effects, false)?.markdown()),
+            PlanFormat::Markdown => {
+                print(&Report::new(&resources, &effects, &failures, false)?.markdown())
+            }
             PlanFormat::Text => {
-                print(&Report::new(&resources, &effects, terminal.color_stdout)?.text())
+                print(&Report::new(&resources, &effects, &failures, terminal.color_stdout)?.text())
             }
         }?;
         Ok(exit)

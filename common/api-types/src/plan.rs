@@ -1,6 +1,7 @@
 //! Parameters and response of `POST /torii/plan`: what a change would do to the gateways.
 
 mod sections;
+mod verdict;
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use crate::is_default;
 use crate::status::ReportedProblem;
 
 pub use sections::PlanSection;
+pub use verdict::{ClientEffect, PlanObjection};
 
 /// Selects the optional parts of a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, IntoParams)]
@@ -66,6 +68,9 @@ pub struct PlanEffects {
     pub unprotected: RemovedRestrictions,
     /// The errors and warnings that the change adds.
     pub problems: Vec<ReportedProblem>,
+    /// What follows for clients and load balancers from the configuration alone, without samples.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<ClientEffect>,
     /// How the requests to those gateways change. Absent unless requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
@@ -89,6 +94,9 @@ impl PlanEffects {
             }
         }
         self.problems.extend(other.problems);
+        self.clients.extend(other.clients);
+        self.clients.sort_by_key(|effect| !effect.breaking);
+        self.clients.truncate(ClientEffect::MAX_LISTED);
         if let Some(replay) = other.replay {
             self.replay.get_or_insert_default().merge(replay);
         }

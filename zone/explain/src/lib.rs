@@ -46,7 +46,7 @@ mod view;
 pub use observations::{EndpointFailure, Observations, RouteFailure};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
 pub use outcome::{Evaluation, RuleId, backend_name, evaluate_request, rules};
-pub use replay::{Sample, replay, sampled_routes};
+pub use replay::{Sample, lockouts, replay, sampled_routes};
 pub use route_list::list_routes;
 pub use view::{
     GatewaySelectorError, explain, explain_observed, matching_gateways, select_gateway,

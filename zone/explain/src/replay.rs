@@ -6,6 +6,8 @@
 
 mod answer;
 mod conditions;
+mod limit;
+mod lockout;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,8 @@ use crate::headers::Headers;
 use crate::{Observations, certificate, evaluate_request, normalize, select};
 use answer::{Answer, SettingsCache};
 use conditions::RouteMatcher;
+use limit::LimitUsage;
+pub use lockout::lockouts;
 
 /// The routes that `zone/render` puts before those of the IR, and that no route resource affects.
 const BUILTIN_ROUTES: [&str; 2] = ["acme-challenge", "login"];
@@ -42,6 +46,10 @@ pub struct Sample<'a> {
     pub path: &'a str,
     /// Number of requests that it stands for.
     pub requests: u64,
+    /// When the first of them was reported, in seconds since any fixed time.
+    pub first_second: u64,
+    /// When the last was.
+    pub last_second: u64,
 }
 
 impl Sample<'_> {
@@ -94,12 +102,14 @@ fn locate<'a>(gateway: &'a ir::Gateway, request: &GatewayRequest) -> Option<Loca
 /// Returns how the answers to `samples` change from `before` to `after`, in the zone of `before`.
 ///
 /// Only the samples whose path a changed route matches are evaluated in full. `now` is in seconds
-/// since the Unix epoch, for the dates of certificates.
+/// since the Unix epoch, for the dates of certificates. `proxies` is the number of replicas, each of
+/// which has its own local rate limits.
 pub fn replay(
     before: &ir::Gateway,
     after: &ir::Gateway,
     samples: &[Sample<'_>],
     now: i64,
+    proxies: usize,
 ) -> Replay {
     let mut changed_clusters = changed_names(&before.clusters, &after.clusters);
     changed_clusters.extend(changed_names(&before.endpoints, &after.endpoints));
@@ -123,6 +133,7 @@ pub fn replay(
         domains.contains(&*name) || suffixes.iter().any(|suffix| name.ends_with(suffix))
     };
     let mut result = Replay::default();
+    let mut limits = LimitUsage::new(proxies);
     let mut series = BTreeMap::<_, (u64, u64)>::new();
     for sample in samples {
         result.requests = result.requests.saturating_add(sample.requests);
@@ -142,12 +153,17 @@ pub fn replay(
         }
         let request = sample.request(before);
         let [old, new] = comparison.gateways.map(|own| locate(own, &request));
-        let Some(change) = comparison.change(sample, &request, old.as_ref(), new.as_ref()) else {
+        let Some((change, routes)) =
+            comparison.change(sample, &request, old.as_ref(), new.as_ref())
+        else {
             continue;
         };
         result.changed = result.changed.saturating_add(sample.requests);
         if change.breaking {
             result.breaking = result.breaking.saturating_add(sample.requests);
+        }
+        if let [Some(old), Some(new)] = routes {
+            limits.add(result.groups.len(), *sample, old, new);
         }
         result.groups.push(ReplayGroup {
             requests: sample.requests,
@@ -158,6 +174,7 @@ pub fn replay(
             change,
         });
     }
+    limits.mark_exceeded(&mut result);
     let partial = series
         .into_values()
         .filter(|(count, requests)| count < requests);
@@ -347,14 +364,14 @@ impl<'a> Comparison<'a> {
         backends.any(|backend| self.changed_clusters.contains(backend.target.cluster()))
     }
 
-    /// Returns how the answer to a sample changes, if it does or may.
+    /// Returns how the answer to a sample changes, if it does or may, and its route in both versions.
     fn change(
         &mut self,
         sample: &Sample<'_>,
         request: &GatewayRequest,
         old: Option<&Located<'a>>,
         new: Option<&Located<'a>>,
-    ) -> Option<AnswerChange> {
+    ) -> Option<(AnswerChange, [Option<&'a ir::Route>; 2])> {
         let known = old.map(|old| self.matcher.recall(old, sample.route));
         let known = known.unwrap_or_default();
         let [unrouted_before, unrouted_after] = self
@@ -363,10 +380,12 @@ impl<'a> Comparison<'a> {
         let before = old.map_or_else(unrouted_before, |old| {
             self.settings.answer(old, known.route)
         });
+        let mut new_route = None;
         let (mut after, mut others) = match new {
             None => (unrouted_after(), Vec::new()),
             Some(new) => {
                 let (route, others) = self.matcher.predict(new, &known);
+                new_route = route;
                 let after = self.settings.answer(new, route);
                 let others = others.into_iter().filter_map(|(route, unknown)| {
                     let answer = self.settings.answer(new, Some(route));
@@ -392,6 +411,6 @@ impl<'a> Comparison<'a> {
         if let Some(route) = known.route {
             change.route = original_key(&route.id.resource.key()).to_string();
         }
-        Some(change)
+        Some((change, [known.route, new_route]))
     }
 }

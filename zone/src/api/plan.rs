@@ -4,6 +4,7 @@
 //! Nothing is stored, and no proxy gets anything.
 
 mod effects;
+mod hostnames;
 mod placeholders;
 mod problems;
 mod rollout;

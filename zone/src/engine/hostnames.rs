@@ -1,5 +1,8 @@
 //! Publishes the drain of the zone, and what the health endpoints of its gateways answer (decision 046).
 
+#[cfg(test)]
+pub(crate) mod tests;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,7 +84,7 @@ impl Engine {
 }
 
 /// Returns the hostnames of each route table that has health endpoints.
-fn hostnames(
+pub(crate) fn hostnames(
     gateway: &ir::Gateway,
     fails: impl Fn(&str, &ir::Endpoint) -> bool,
 ) -> Vec<HostnameHealth> {

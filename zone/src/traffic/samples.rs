@@ -61,6 +61,8 @@ impl WeightedSample {
             host: &chosen.request.host,
             path: &chosen.request.path,
             requests: self.requests,
+            first_second: self.first,
+            last_second: self.last,
         }
     }
 

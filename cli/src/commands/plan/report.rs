@@ -7,6 +7,7 @@ use torii_client::BatchResponse;
 use crate::commands::diff;
 use crate::error::Failure;
 use crate::output::sanitize::single_line;
+use crate::output::terminal::TextStyle;
 use crate::output::to_yaml;
 
 /// A heading and its lines.
@@ -20,10 +21,11 @@ struct Section {
 pub(super) struct Report(Vec<Section>);
 
 impl Report {
-    /// `resources` must have only the documents that change.
+    /// `resources` must have only the documents that change. `failures` say why the plan fails.
     pub(super) fn new(
         resources: &BatchResponse,
         effects: &PlanEffects,
+        failures: &[String],
         color: bool,
     ) -> Result<Self, Failure> {
         let mut report = Self(Vec::new());
@@ -43,6 +45,14 @@ impl Report {
         }
         for section in effects.other_sections() {
             report.add(&section.title, section.lines);
+        }
+        if !failures.is_empty() {
+            let red = |text: &str| TextStyle::Bad.apply(&single_line(text), color);
+            report.0.push(Section {
+                title: red("The plan fails"),
+                lines: failures.iter().map(String::as_str).map(red).collect(),
+                is_diff: false,
+            });
         }
         Ok(report)
     }

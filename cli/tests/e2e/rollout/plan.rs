@@ -435,7 +435,7 @@ async fn roles_limit_plans(fixture: &Fixture) {
             "tenant",
             "--no-replay",
             &own,
-            0,
+            3,
             "error: HTTPRoute own.shop",
         ),
         ("reader", "--no-replay", &own, 1, "not allowed to plan"),

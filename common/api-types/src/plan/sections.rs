@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{GatewayEffect, PlanEffects, Replay, ReplayGroup};
+use super::{ClientEffect, GatewayEffect, PlanEffects, Replay, ReplayGroup};
 use crate::status::ReportedProblem;
 
 /// A part of the description of a plan. Its text is not escaped, and clients choose the paths in it.
@@ -63,6 +63,10 @@ impl PlanEffects {
                 .map(|(severity, text)| format!("{severity}: {text}"));
             sections.push(section("New problems", lines));
         }
+        if !self.clients.is_empty() {
+            let lines = describe_clients(&self.clients);
+            sections.push(section("Clients and load balancers", lines));
+        }
         match &self.replay {
             _ if self.gateways.is_empty() => {}
             Some(replay) => {
@@ -103,7 +107,9 @@ fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
 }
 
 /// Lists each problem once, with its severity and its zones. Errors come first.
-fn describe_problems(problems: &[ReportedProblem]) -> impl Iterator<Item = (&str, String)> {
+pub(super) fn describe_problems<'a>(
+    problems: impl IntoIterator<Item = &'a ReportedProblem>,
+) -> impl Iterator<Item = (&'a str, String)> {
     let mut zones = BTreeMap::<_, Vec<&str>>::new();
     for problem in problems {
         let (severity, text) = (problem.severity.as_str(), problem.clone().in_zone(""));
@@ -118,7 +124,24 @@ fn describe_problems(problems: &[ReportedProblem]) -> impl Iterator<Item = (&str
     })
 }
 
-fn percent(part: u64, total: u64) -> String {
+/// Lists each effect once, with its zones. The breaking ones come first.
+pub(super) fn describe_clients<'a>(
+    effects: impl IntoIterator<Item = &'a ClientEffect>,
+) -> impl Iterator<Item = String> {
+    let mut zones = BTreeMap::<_, Vec<String>>::new();
+    for effect in effects {
+        let entry = zones
+            .entry((!effect.breaking, effect.message.clone()))
+            .or_default();
+        entry.push(effect.zone.clone());
+        entry.dedup();
+    }
+    zones
+        .into_iter()
+        .map(|((_, message), zones)| format!("{message} ({})", zones.join(", ")))
+}
+
+pub(super) fn percent(part: u64, total: u64) -> String {
     match 100.0 * part as f64 / total.max(1) as f64 {
         share if share < 0.05 => "<0.1%".to_owned(),
         share => format!("{share:.1}%"),

@@ -73,6 +73,25 @@ pub struct HostnameInZone {
 }
 
 impl HostnameInZone {
+    /// Reads an entry of the report of `zone`.
+    pub fn from_report(health: &wire::HostnameHealth, zone: &str) -> Self {
+        Self {
+            hostname: health.hostname.clone(),
+            zone: zone.to_owned(),
+            state: HostnameState::ALL
+                .into_iter()
+                .find(|state| state.as_str() == health.state)
+                .unwrap_or_default(),
+            failover_zones: health.failover_zones.clone(),
+            reason: health.reason.clone(),
+            resources: health
+                .resources
+                .iter()
+                .map(|name| ResourceKey::new(&name.kind, &name.mesh, &name.name))
+                .collect(),
+        }
+    }
+
     /// Describes the state for a table.
     pub fn summary(&self) -> String {
         match self.state {
@@ -140,21 +159,8 @@ impl super::ReportedZone {
             since: time(drain.since_unix_s),
             close_connections_at: time(drain.close_connections_unix_s),
         });
-        let hostname = |own: &wire::HostnameHealth| HostnameInZone {
-            hostname: own.hostname.clone(),
-            zone: self.name.clone(),
-            state: HostnameState::ALL
-                .into_iter()
-                .find(|state| state.as_str() == own.state)
-                .unwrap_or_default(),
-            failover_zones: own.failover_zones.clone(),
-            reason: own.reason.clone(),
-            resources: own
-                .resources
-                .iter()
-                .map(|name| ResourceKey::new(&name.kind, &name.mesh, &name.name))
-                .collect(),
-        };
+        let hostname =
+            |health: &wire::HostnameHealth| HostnameInZone::from_report(health, &self.name);
         let gateways = report.gateways.iter().map(|gateway| GatewayHostnames {
             proxies: gateway.proxies.clone(),
             hostnames: gateway.hostnames.iter().map(hostname).collect(),

@@ -33,7 +33,7 @@ const BODY: &str = "BodyLimitPolicy small Gateway maxRequestSize: 1Ki";
 const CORS: &str = "CORSPolicy web Gateway allowOrigins: ['https://a.example']";
 
 /// Each policy is `KIND NAME TARGET_KIND FIELDS`, or a whole document.
-fn view(policies: &[&str]) -> GatewayView {
+pub(crate) fn view(policies: &[&str]) -> GatewayView {
     let policies = policies.iter().map(|text| match text.splitn(4, ' ').collect::<Vec<_>>()[..] {
         [kind, name, target, fields] if !kind.starts_with('{') => {
             let target_name = if target == "Gateway" { "edge" } else { "shop" };

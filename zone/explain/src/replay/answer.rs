@@ -8,6 +8,7 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_api_types::plan::AnswerChange;
 use torii_ir::{self as ir, Action};
 
+use super::lockout::AddressCache;
 use super::{Located, address};
 use crate::action::MatchedRoute;
 use crate::{Observations, backend_name, evaluate_request, gateway};
@@ -154,6 +155,7 @@ fn words(name: &str) -> String {
 pub(super) struct SettingsCache {
     hosts: BTreeMap<[usize; 2], Settings>,
     routes: BTreeMap<[usize; 2], Settings>,
+    addresses: BTreeMap<usize, AddressCache>,
 }
 
 impl SettingsCache {
@@ -191,6 +193,10 @@ impl SettingsCache {
         let pages = policies.error_pages.as_ref();
         if pages.is_some_and(|pages| pages.maintenance.is_some()) {
             answer.fail("503 (maintenance)");
+        }
+        let addresses = self.addresses.entry(address(located.gateway)).or_default();
+        if addresses.admits_nobody(&policies.addresses) {
+            answer.fail("403 (no address is allowed)");
         }
         let key = [address(located.gateway), address(&*route.rule)];
         let of_rule = self.routes.entry(key);

@@ -56,8 +56,10 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
         host: "shop.example.com",
         path: "/a/1",
         requests: 7,
+        first_second: 0,
+        last_second: 0,
     };
-    let result = replay(&before, &after, &[sample], 0);
+    let result = replay(&before, &after, &[sample], 0, 1);
     let lines = result.groups.iter().map(|group| {
         let change = &group.change;
         let breaking = if change.breaking { "breaking" } else { "" };
@@ -139,6 +141,10 @@ fn change_outside_match_is_found() {
             "blue; backend settings",
         ),
         (
+            policy("RateLimit", "{http: {requests: 1, interval: 60s}}"),
+            "mostly refused (over the limit of RateLimit default/p); rate limit; breaking",
+        ),
+        (
             BASE[1].replace("blue", "red"),
             "blue (fails with 503); breaking",
         ),
@@ -158,4 +164,83 @@ fn change_outside_match_is_found() {
     ] {
         assert_eq!(replayed(&before, 0, &change), expected, "{change}");
     }
+}
+
+fn with_policies(policies: &[&str]) -> ir::Gateway {
+    let view = crate::edge::tests::view(policies);
+    Translator::default().translate(&view.group).gateway
+}
+
+/// Returns how many of the 2,000 requests of 100 s would fail.
+fn failing(before: &ir::Gateway, after: &ir::Gateway) -> u64 {
+    let sample = Sample {
+        port: 80,
+        route: "HTTPRoute/shop.ns/rule/0/match/0",
+        method: "GET",
+        host: "a.example",
+        path: "/shop",
+        requests: 2000,
+        first_second: 1,
+        last_second: 100,
+    };
+    replay(before, after, &[sample], 0, 2).breaking
+}
+
+#[test]
+fn address_rules_that_admit_nobody_break_http_and_tcp_routes() {
+    let outer = "AuthorizationPolicy outer Gateway sourceIPs: {allow: [10.0.0.0/8]}";
+    for (others, ranges, is_closed) in [
+        (&[][..], "deny: [0.0.0.0/0, '::/0']", true),
+        (&[], "deny: [0.0.0.0/1, 128.0.0.0/1]", true),
+        (&[], "deny: [0.0.0.0/1, '::/0']", false),
+        (&[], "allow: ['2001:db8::/32']", false),
+        (&[outer], "allow: [192.0.2.0/24]", true),
+        (&[outer], "deny: [10.0.0.0/9, 10.128.0.0/9]", true),
+        (&[outer], "allow: [10.1.2.3]", false),
+    ] {
+        let policy = format!("AuthorizationPolicy inner Gateway sourceIPs: {{{ranges}}}");
+        let mut policies = others.to_vec();
+        policies.push(&policy);
+        let before = with_policies(others);
+        let after = with_policies(&policies);
+        assert_eq!(failing(&before, &after) > 0, is_closed, "{ranges}");
+        let effects = lockouts(&before, &after);
+        for route in ["HTTPRoute shop.ns", "TCPRoute shop.ns"] {
+            let is_listed = effects
+                .iter()
+                .any(|effect| effect.message.starts_with(route));
+            assert_eq!(is_listed, is_closed, "{ranges}: {effects:?}");
+        }
+        assert!(lockouts(&after, &after).is_empty());
+    }
+}
+
+#[test]
+fn only_lowered_limit_far_below_rate_breaks_requests() {
+    let limited =
+        |fields: &str| with_policies(&[&format!("RateLimitPolicy limit HTTPRoute {fields}")]);
+    let open = with_policies(&[]);
+    let hourly = limited("requests: 1, interval: 1h");
+    let low = limited("requests: 5, interval: 1s");
+    assert_eq!(failing(&open, &hourly), 2000);
+    assert_eq!(failing(&open, &low), 1495);
+    assert_eq!(failing(&hourly, &low), 0);
+    assert_eq!(failing(&open, &limited("requests: 15, interval: 1s")), 0);
+    let per_client = limited("requests: 1, interval: 1h, key: [{header: x-user}]");
+    assert_eq!(failing(&open, &per_client), 0);
+}
+
+#[test]
+fn switch_of_proxy_protocol_breaks_port() {
+    let plain = with_policies(&[]);
+    let proxied = with_policies(&[
+        "ClientTrafficPolicy lb Gateway clientAddress: {trustedSources: [10.0.0.0/8], proxyProtocol: true}",
+    ]);
+    assert!(
+        lockouts(&plain, &proxied)[0]
+            .message
+            .contains("would require")
+    );
+    assert!(lockouts(&proxied, &plain)[0].message.contains("would stop"));
+    assert!(lockouts(&proxied, &proxied).is_empty());
 }

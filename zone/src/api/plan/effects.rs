@@ -229,9 +229,19 @@ impl ZonePlanner {
             .gateway_key()
             .map_or_else(String::new, |key| key.to_string());
         effect.zones.push(self.zone.to_string());
+        effects.clients = super::hostnames::changes(&before.gateway, &after.gateway);
+        effects
+            .clients
+            .extend(torii_explain::lockouts(&before.gateway, &after.gateway));
         if parameters.replay {
             let now = torii_runtime::clock::now().as_second();
-            let replay = torii_explain::replay(&before.gateway, &after.gateway, &samples, now);
+            let replay = torii_explain::replay(
+                &before.gateway,
+                &after.gateway,
+                &samples,
+                now,
+                group.proxies.len(),
+            );
             effects.replay = Some(replay);
             let unknown = group.proxies.iter().filter_map(|id| {
                 Some(UnknownEffect {

@@ -262,6 +262,19 @@ impl ReportFilter {
             self.hide_suggestion(problem);
             self.shows_problem(problem, &problem.zone)
         });
+        effects.clients.retain_mut(|effect| {
+            if effect
+                .resources
+                .iter()
+                .all(|key| self.shows_stored(key, &effect.zone))
+            {
+                return true;
+            }
+            effect.resources.clear();
+            "clients would fail; only an admin's plan shows the cause"
+                .clone_into(&mut effect.message);
+            effect.breaking
+        });
         // A zone's refusal may name one of its own resources.
         for unknown in &mut effects.unknown {
             "only an admin's plan shows the cause".clone_into(&mut unknown.reason);
