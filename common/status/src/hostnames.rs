@@ -4,9 +4,10 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::status::{
-    ControlPlaneRole, HostnameInZone, HostnameState, ProxyState, ReportedProxy, ReportedZone,
-    ZoneKind,
+    ControlPlaneRole, HostnameInZone, HostnameState, ProblemCode, ProxyState, ReportedProblem,
+    ReportedProxy, ReportedZone, ZoneKind,
 };
+use torii_resource::gateway_api;
 
 /// Returns the state of each hostname in each of `zones`, as a control plane of type `role` knows it.
 /// Sorted by hostname and zone.
@@ -50,6 +51,54 @@ pub fn hostname_table(zones: &[ReportedZone], role: ControlPlaneRole) -> Vec<Hos
     let guessed: Vec<_> = guessed.collect();
     table.extend(guessed);
     table.into_values().collect()
+}
+
+/// Returns an error for each hostname of a global [`hostname_table`] that fails its health checks in
+/// one zone, and is not known to pass them in another.
+pub(crate) fn without_healthy_zone(table: &[HostnameInZone]) -> Vec<ReportedProblem> {
+    let mut problems = Vec::new();
+    for row in table.chunk_by(|left, right| left.hostname == right.hostname) {
+        if row
+            .iter()
+            .any(|entry| entry.state == HostnameState::Healthy)
+        {
+            continue;
+        }
+        let known = row
+            .iter()
+            .filter(|entry| entry.state != HostnameState::Unknown);
+        let Some(worst) = known.max_by_key(|entry| entry.state) else {
+            continue;
+        };
+        let Some(key) = worst.resources.first() else {
+            continue;
+        };
+        let kind = key.kind.as_str();
+        // A wildcard listener often has routes only for the hostnames below it.
+        if worst.hostname.starts_with('*')
+            && matches!(kind, "Gateway" | "ListenerSet" | "MeshGateway")
+        {
+            continue;
+        }
+        let cause = match worst.state {
+            HostnameState::Drained => "the zone is drained: run `torii zone undrain`",
+            // The reason may name a route that the readers of `key` may not see.
+            _ if worst.resources.len() > 1 => "see the table of hostnames",
+            _ => worst.reason.as_str(),
+        };
+        let reason = format!(
+            "{} has no healthy zone, so load balancers have nowhere to send its clients; {cause}",
+            worst.hostname
+        );
+        problems.push(ReportedProblem {
+            local: gateway_api::is_object_kind(kind)
+                && gateway_api::original_name(kind, &key.name) == key.name,
+            ..ReportedProblem::error(ProblemCode::NoHealthyZone, reason)
+                .about(key)
+                .in_zone(&worst.zone)
+        });
+    }
+    problems
 }
 
 /// A proxy that waits for an update still serves the previous one.

@@ -187,6 +187,10 @@ impl StatusTracker {
         let clocks = crate::clocks::node_problems(status);
         status.add_problems(clocks);
         status.hostnames = crate::hostname_table(&status.zones, status.role);
+        if status.role == ControlPlaneRole::Global {
+            let unhealthy = crate::hostnames::without_healthy_zone(&status.hostnames);
+            status.add_problems(unhealthy);
+        }
         for zone in &mut status.zones {
             let mut states = BTreeMap::new();
             for proxy in &mut zone.proxies {

@@ -112,6 +112,8 @@ problem_codes! {
     Endpoints {
         /// A backend does not exist or has no ready endpoint.
         NoEndpoints,
+        /// No zone is known to answer the health checks of a hostname with 200.
+        NoHealthyZone,
         /// The hostnames of a backend do not resolve on a proxy.
         BackendUnresolved,
         /// A proxy has yet to show whether the hostnames of a backend resolve.

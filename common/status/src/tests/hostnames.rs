@@ -79,3 +79,26 @@ fn only_healthy_undrained_zone_lets_another_be_drained() {
     assert!(loses(0, "a") && loses(0, "failing") && loses(0, "two-listeners"));
     assert!(loses(3, "") && loses(4, ""));
 }
+
+#[test]
+fn hostname_without_healthy_zone_is_error() {
+    use HostnameState::{Drained, FailingOver, Healthy, Unhealthy, Unknown};
+    for (hostname, kind, states, errors) in [
+        ("a.example", "HTTPRoute", [Unhealthy, Unhealthy], 1),
+        ("a.example", "HTTPRoute", [Drained, FailingOver], 1),
+        ("a.example", "Gateway", [Unhealthy, Unknown], 1),
+        ("a.example", "HTTPRoute", [Unhealthy, Healthy], 0),
+        ("a.example", "HTTPRoute", [Unknown, Unknown], 0),
+        ("*.example", "HTTPRoute", [Unhealthy, Unhealthy], 1),
+        ("*.example", "Gateway", [Unhealthy, Unhealthy], 0),
+    ] {
+        let table = states.map(|state| HostnameInZone {
+            hostname: hostname.to_owned(),
+            state,
+            resources: vec![ResourceKey::new(kind, "", "web.shop")],
+            ..HostnameInZone::default()
+        });
+        let problems = crate::hostnames::without_healthy_zone(&table);
+        assert_eq!(problems.len(), errors, "{table:?}");
+    }
+}
