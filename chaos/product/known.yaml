@@ -37,11 +37,3 @@ D7:
   history:
     options: [separate-parts]
     steps: [enable failover, apply, check, break-backend shop admin east 503]
-
-X27:
-  summary: A drain succeeds although it takes the last backend of a route.
-  symptoms:
-    - {checks: [failed-after-drain], when: [service stock | scale-to-zero *]}
-  history:
-    options: [mesh]
-    steps: [enable health, set-backend shop admin stock, apply, check, drain west]

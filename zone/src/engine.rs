@@ -114,6 +114,8 @@ pub(crate) struct Engine {
     problems: ProblemSources,
     traffic_health: TrafficHealth,
     policy_usage: PolicyUsage,
+    /// By the first connected proxy of each gateway group.
+    remote_backends: BTreeMap<ProxyId, hostnames::remote::RemoteBackends>,
     requests: mpsc::UnboundedReceiver<EngineRequest>,
     /// The latest idle checkpoint. It takes effect once the engine has reached its local revision.
     idle_checkpoint: Option<IdleCheckpoint>,
@@ -157,6 +159,7 @@ impl Engine {
             problems: ProblemSources::default(),
             traffic_health: TrafficHealth::default(),
             policy_usage: PolicyUsage::default(),
+            remote_backends: BTreeMap::new(),
             requests,
             idle_checkpoint: None,
             progress,

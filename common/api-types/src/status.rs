@@ -27,7 +27,7 @@ use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
 pub use collect::proxy_problems;
-pub use hostname::{GatewayHostnames, HostnameInZone, HostnameState, ReportedDrain};
+pub use hostname::{GatewayHostnames, HostnameInZone, HostnameState, RemoteBackend, ReportedDrain};
 pub use policy_effect::{PolicyEffect, policy_effects};
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
 pub use propagation::{PropagationStatus, WaitRequest};
@@ -262,6 +262,9 @@ pub struct ReportedZone {
     /// drained.
     #[serde(skip)]
     pub hostnames: Option<Vec<GatewayHostnames>>,
+    /// The backends for which the zone relies on other zones.
+    #[serde(skip)]
+    pub remote_backends: Vec<RemoteBackend>,
     /// What the zone last reported about rollouts. `None` if it has not reported, or cannot run them.
     #[serde(skip)]
     pub rollouts: Option<Vec<RolloutZoneStatus>>,

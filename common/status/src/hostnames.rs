@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::status::{
     ControlPlaneRole, HostnameInZone, HostnameState, ProblemCode, ProxyState, ReportedProblem,
-    ReportedProxy, ReportedZone, ZoneKind,
+    ReportedProxy, ReportedZone, Status, ZoneKind,
 };
 use torii_resource::gateway_api;
 
@@ -152,4 +152,58 @@ pub fn hostnames_only_in<'a>(
         }
     }
     Vec::from_iter(lost)
+}
+
+/// Returns the references to the backends that requests would lose if `drained` were drained. Either
+/// another zone reaches them only there, or they fail in all zones to which its clients would move.
+pub fn backends_only_in<'a>(
+    table: &[HostnameInZone],
+    zones: &'a [ReportedZone],
+    drained: &ReportedZone,
+    remain: impl Fn(&str) -> bool,
+) -> Vec<&'a str> {
+    let stays = |zone: &str| zone != drained.name && remain(zone);
+    let mut healthy = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for entry in table {
+        if entry.state == HostnameState::Healthy {
+            healthy
+                .entry(&entry.hostname)
+                .or_default()
+                .insert(&entry.zone);
+        }
+    }
+    let mut lost = BTreeSet::new();
+    for backend in zones.iter().flat_map(|zone| &zone.remote_backends) {
+        let is_lost = if backend.zones.is_empty() {
+            let Some(serving) = healthy.get(backend.hostname.as_str()) else {
+                continue;
+            };
+            let works_in = |zone: &ReportedZone| {
+                serving.contains(zone.name.as_str()) && !zone.remote_backends.contains(backend)
+            };
+            works_in(drained) && !zones.iter().any(|zone| stays(&zone.name) && works_in(zone))
+        } else {
+            backend.zones.contains(&drained.name)
+                && !backend.zones.iter().map(String::as_str).any(stays)
+        };
+        if is_lost {
+            lost.insert(backend.reference.as_str());
+        }
+    }
+    lost.into_iter().collect()
+}
+
+/// Names the other drained zones in the problems of backends without endpoints. The zone that reports
+/// such a problem cannot know what those run, because they no longer offer their services.
+pub(crate) fn mention_drains(status: &mut Status) {
+    for zone in status.zones.iter().filter(|zone| zone.drain.is_some()) {
+        let name = &zone.name;
+        for problem in &mut status.problems {
+            if problem.code == ProblemCode::NoEndpoints && problem.zone != *name {
+                problem.reason += &format!(
+                    ". Zone {name} is drained: if the backend runs there, run `torii zone undrain {name}`"
+                );
+            }
+        }
+    }
 }

@@ -25,7 +25,7 @@ mod tracker;
 pub use change::{Change, WriteKind};
 pub use clocks::{ClockSkew, SkewDetector};
 pub use evidence::Evidence;
-pub use hostnames::{hostname_table, hostnames_only_in, why_not_drainable};
+pub use hostnames::{backends_only_in, hostname_table, hostnames_only_in, why_not_drainable};
 pub use scope::ResourceScope;
 pub use tracker::{ResourceStatuses, StatusTracker};
 

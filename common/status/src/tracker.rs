@@ -190,6 +190,7 @@ impl StatusTracker {
         if status.role == ControlPlaneRole::Global {
             let unhealthy = crate::hostnames::without_healthy_zone(&status.hostnames);
             status.add_problems(unhealthy);
+            crate::hostnames::mention_drains(status);
         }
         for zone in &mut status.zones {
             let mut states = BTreeMap::new();

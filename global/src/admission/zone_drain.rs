@@ -1,4 +1,4 @@
-//! Refuses a drain that would leave a hostname without a healthy zone (decision 046).
+//! Refuses a drain that would leave a hostname without a healthy zone, or a route without a backend (decision 046).
 
 use std::collections::BTreeSet;
 
@@ -13,12 +13,20 @@ use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
 use torii_proto::kuma::system::v1alpha1::zone::Drain;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, ResourceKey};
-use torii_status::{hostname_table, hostnames_only_in, why_not_drainable};
+use torii_status::{backends_only_in, hostname_table, hostnames_only_in, why_not_drainable};
 use torii_store::Change;
 
 use crate::status::gossip::SharedStatus;
 
-const MAX_NAMED_HOSTNAMES: usize = 10;
+const MAX_NAMED: usize = 10;
+
+fn list(names: &[&str]) -> String {
+    let shown = names[..names.len().min(MAX_NAMED)].join(", ");
+    match names.len().saturating_sub(MAX_NAMED) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
 
 fn drain_of(spec: &[u8]) -> Option<Drain> {
     ZoneSpec::decode(spec).ok()?.drain
@@ -72,18 +80,26 @@ pub(super) fn check(
         .collect();
     let lost = hostnames_only_in(&table, own, |zone| remaining.contains(zone));
     if !lost.is_empty() {
-        let mut names = lost[..lost.len().min(MAX_NAMED_HOSTNAMES)].join(", ");
-        if lost.len() > MAX_NAMED_HOSTNAMES {
-            names = format!("{names} and {} more", lost.len() - MAX_NAMED_HOSTNAMES);
-        }
+        let names = list(&lost);
         return Err(Problem::conflict(format!(
             "zone {name} was not drained, because {names} would have no healthy zone left: see `torii status`, undrain or repair another zone, or use --force (drain.force)"
+        )));
+    }
+    let backends = backends_only_in(&table, &zones, own, |zone| remaining.contains(zone));
+    if !backends.is_empty() {
+        let names = list(&backends);
+        return Err(Problem::conflict(format!(
+            "zone {name} was not drained, because {names} would have no endpoint left: run the backend in another zone, take it out of the route, or use --force (drain.force)"
         )));
     }
     let healthy = table
         .iter()
         .filter(|entry| entry.state == HostnameState::Healthy && entry.zone != name);
-    let relied_on: BTreeSet<&str> = healthy.map(|entry| &*entry.zone).collect();
+    let mut relied_on: BTreeSet<&str> = healthy.map(|entry| &*entry.zone).collect();
+    for backend in zones.iter().flat_map(|zone| &zone.remote_backends) {
+        relied_on.extend(backend.zones.iter().map(String::as_str));
+    }
+    relied_on.remove(name);
     let stored = relied_on
         .into_iter()
         .filter_map(|zone| write.after.stored(&ResourceKey::of::<Zone>("", zone)));

@@ -90,6 +90,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         },
         drain: None,
         hostnames: None,
+        remote_backends: Vec::new(),
         rollouts: None,
     }
     .with_hostnames(report.hostnames.as_ref())

@@ -1,5 +1,6 @@
 //! Publishes the drain of the zone, and what the health endpoints of its gateways answer (decision 046).
 
+pub(super) mod remote;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -19,7 +20,9 @@ use crate::health::endpoint_health::traffic_failure;
 impl Engine {
     /// Evaluates the hostnames of all gateways again. Call it after the snapshots are published, so that
     /// no report has a drain before its proxies are pending.
-    pub(super) fn publish_hostnames(&self) {
+    pub(super) fn publish_hostnames(&mut self) {
+        let mut earlier = std::mem::take(&mut self.remote_backends);
+        let mut tracked = BTreeMap::new();
         let status = self.status.borrow().clone();
         let mut groups: BTreeMap<_, (&ir::Gateway, Vec<&ProxyId>)> = BTreeMap::new();
         let mut disconnected = BTreeSet::new();
@@ -35,6 +38,7 @@ impl Engine {
             }
         }
         let degraded = &self.problems.degraded_services;
+        let mut remote_backends = Vec::new();
         let current = groups.into_values().filter_map(|(gateway, proxies)| {
             // A balancer reaches any of the proxies, so the report shows the failures of all.
             let fails = |cluster: &str, endpoint: &ir::Endpoint| {
@@ -46,12 +50,19 @@ impl Engine {
                 })
             };
             let hostnames = hostnames(gateway, fails);
+            // Without mTLS or a GlobalTrafficPolicy, no drain changes where requests go.
+            if gateway.needs_identity || !hostnames.is_empty() {
+                let mut backends = earlier.remove(proxies[0]).unwrap_or_default();
+                remote_backends.extend(backends.update(gateway, !degraded.is_empty(), fails));
+                tracked.insert(proxies[0].clone(), backends);
+            }
             (!hostnames.is_empty()).then(|| GatewayHealth {
                 proxies: proxies.iter().map(ToString::to_string).collect(),
                 hostnames,
             })
         });
         let mut gateways: Vec<_> = current.collect();
+        self.remote_backends = tracked;
         // A gateway that has lost all its proxies stays in the report, which then shows it as unknown.
         let served: BTreeSet<String> = gateways
             .iter()
@@ -74,6 +85,7 @@ impl Engine {
                 close_connections_unix_s: drain.close_connections_at,
             }),
             gateways,
+            remote_backends,
         };
         if *status.hostnames != report {
             drop(status);

@@ -113,6 +113,15 @@ async fn drain(deployment: &LocalDeployment, zone: &str) -> Result<(), LocalErro
     .await?;
     wait_for_health(deployment, zone, false).await?;
     verify_all_gateways(deployment, Some("three")).await?;
+    // One request in ten goes to the canary.
+    for _ in 0..50 {
+        let response = shop::request(deployment, "west", "/checkout").await;
+        let status = response.map_err(LocalError::Unexpected)?.status;
+        if !status.is_success() {
+            let reason = format!("/checkout returned {status} while zone {zone} was drained");
+            return Err(LocalError::Unexpected(reason));
+        }
+    }
     deployment.torii(&["zone", "undrain", zone], "").await?;
     wait_for_health(deployment, zone, true).await
 }

@@ -21,8 +21,11 @@ name: default
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 routing: {localityAwareLoadBalancing: true}
 ";
-/// Each zone, and the Service that runs only there.
-pub(super) const ZONES: [(&str, &str); 2] = [("east", "checkout-canary"), ("west", "checkout")];
+/// Each zone, and the Services of its sidecar. West has them all, so that east can be drained.
+pub(super) const ZONES: [(&str, &[&str]); 2] = [
+    ("east", &["checkout-canary"]),
+    ("west", &["checkout", "checkout-canary"]),
+];
 
 /// The proxies of the shop. They run until this value is dropped.
 pub(super) struct Shop {
@@ -40,7 +43,7 @@ impl Shop {
     ) -> Result<Self, LocalError> {
         deployment.apply(MESH).await?;
         let (mut gateways, mut mesh_proxies) = (Vec::new(), Vec::new());
-        for (zone, service) in ZONES {
+        for (zone, services) in ZONES {
             progress.step(&format!(
                 "starting a gateway, a zone ingress and a sidecar in zone {zone}"
             ));
@@ -54,7 +57,7 @@ impl Shop {
                 .torii_in(zone, &["apply", "-f", "-"], &web)
                 .await?;
             let name = format!("sidecar-{zone}");
-            let document = sidecar(zone, address, port, service);
+            let document = sidecar(zone, address, port, services);
             mesh_proxies.push(deployment.proxy(zone, &name, &document).await?);
             let name = format!("ingress-{zone}");
             let document = ingress(&name, address);
@@ -125,10 +128,10 @@ pub(super) async fn is_healthy(deployment: &LocalDeployment, zone: &str) -> bool
     response.is_ok_and(|response| response.status.is_success())
 }
 
-/// Waits until each gateway gets `/` from its own zone, and `/checkout` from both zones.
+/// Waits until each gateway gets `/` from its own zone, and `/checkout` from that zone and from west.
 pub(super) async fn wait_until_served(deployment: &LocalDeployment) -> Result<(), LocalError> {
     for (zone, _) in ZONES {
-        let checkouts = ZONES.map(|(responder, _)| ("/checkout", responder));
+        let checkouts = [zone, "west"].map(|responder| ("/checkout", responder));
         for (path, responder) in checkouts.into_iter().chain([("/", zone)]) {
             let condition = format!("the gateway in zone {zone} gets {path} from zone {responder}");
             wait_until(&condition, DEADLINE, || async {
@@ -178,9 +181,15 @@ spec: {{ports: [{{port: 80, endpoints: [{{address: {address}, port: {port}}}]}}]
     )
 }
 
-/// Returns a Dataplane that offers the application on `port` as the Service `service`.
-fn sidecar(zone: &str, address: Ipv4Addr, port: u16, service: &str) -> String {
+/// Returns a Dataplane that offers the application on `port` as each of `services`.
+fn sidecar(zone: &str, address: Ipv4Addr, port: u16, services: &[&str]) -> String {
     let application = format!("serviceAddress: {address}, servicePort: {port}");
+    let mut inbounds = String::new();
+    for (service, inbound_port) in services.iter().zip(5002_u16..) {
+        inbounds += &format!(
+            "    - {{port: {inbound_port}, {application}, tags: {{kuma.io/service: {service}_shop_svc_80, kuma.io/protocol: http}}}}\n"
+        );
+    }
     format!(
         "\
 type: Dataplane
@@ -189,7 +198,6 @@ name: app-{zone}
 networking:
   address: {address}
   inbound:
-    - {{port: 5002, {application}, tags: {{kuma.io/service: {service}_shop_svc_80, kuma.io/protocol: http}}}}
-"
+{inbounds}"
     )
 }

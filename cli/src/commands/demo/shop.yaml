@@ -25,7 +25,7 @@ spec:
   rules:
     - backendRefs: [{name: web, port: 80}]
 ---
-# The Service `checkout` runs only in west, and its canary only in east.
+# The Service `checkout` runs only in west, and its canary in both zones.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: checkout, namespace: shop}

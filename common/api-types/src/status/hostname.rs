@@ -112,6 +112,17 @@ pub struct GatewayHostnames {
     pub hostnames: Vec<HostnameInZone>,
 }
 
+/// A backend of a route that has no working endpoint in the zone that reports it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemoteBackend {
+    /// The resource and the field that refer to it, for display.
+    pub reference: String,
+    /// A hostname of the route that has a health endpoint. May be empty.
+    pub hostname: String,
+    /// The other zones that get its traffic. Empty if it fails.
+    pub zones: Vec<String>,
+}
+
 /// The drain that a zone has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -145,7 +156,7 @@ impl ReportedDrain {
 }
 
 impl super::ReportedZone {
-    /// Sets `drain` and `hostnames` from the zone's report, if it has one.
+    /// Sets `drain`, `hostnames` and `remote_backends` from the zone's report, if it has one.
     #[must_use]
     pub fn with_hostnames(mut self, report: Option<&wire::HostnameReport>) -> Self {
         let Some(report) = report else {
@@ -166,6 +177,12 @@ impl super::ReportedZone {
             hostnames: gateway.hostnames.iter().map(hostname).collect(),
         });
         self.hostnames = Some(gateways.collect());
+        let backends = report.remote_backends.iter().map(|backend| RemoteBackend {
+            reference: backend.reference.clone(),
+            hostname: backend.hostname.clone(),
+            zones: backend.zones.clone(),
+        });
+        self.remote_backends = backends.collect();
         self
     }
 }

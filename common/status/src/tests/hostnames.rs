@@ -1,7 +1,7 @@
-use torii_api_types::status::{GatewayHostnames, HostnameInZone, HostnameState};
+use torii_api_types::status::{GatewayHostnames, HostnameInZone, HostnameState, RemoteBackend};
 
 use super::*;
-use crate::{hostname_table, hostnames_only_in};
+use crate::{backends_only_in, hostname_table, hostnames_only_in};
 
 fn serving(name: &str, proxy: ProxyState, states: &[HostnameState]) -> ReportedZone {
     let hostnames = states.iter().map(|state| HostnameInZone {
@@ -100,5 +100,33 @@ fn hostname_without_healthy_zone_is_error() {
         });
         let problems = crate::hostnames::without_healthy_zone(&table);
         assert_eq!(problems.len(), errors, "{table:?}");
+    }
+}
+
+#[test]
+fn drain_must_leave_each_route_its_backends() {
+    // For the zones a, b and c: where each finds the backend, unless it has endpoints itself.
+    for (sources, remaining, is_lost) in [
+        ([None, Some("a"), None], "bc", true),
+        ([None, Some("ac"), None], "bc", false),
+        ([None, Some("ac"), None], "b", true),
+        ([Some("b"), None, None], "bc", false),
+        ([None, Some(""), Some("")], "bc", true),
+        ([None, Some(""), None], "bc", false),
+        ([Some(""), Some(""), Some("")], "bc", false),
+    ] {
+        let mut zones = ["a", "b", "c"].map(healthy);
+        for (reported, names) in zones.iter_mut().zip(sources) {
+            reported
+                .remote_backends
+                .extend(names.map(|names| RemoteBackend {
+                    reference: "checkout".to_owned(),
+                    hostname: "shop.example".to_owned(),
+                    zones: names.chars().map(String::from).collect(),
+                }));
+        }
+        let table = hostname_table(&zones, ControlPlaneRole::Global);
+        let lost = backends_only_in(&table, &zones, &zones[0], |name| remaining.contains(name));
+        assert_eq!(lost == ["checkout"], is_lost, "{sources:?} {remaining}");
     }
 }

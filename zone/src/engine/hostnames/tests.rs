@@ -43,3 +43,20 @@ pub(crate) fn gateway_with(edits: &[(&str, &str)]) -> torii_ir::Gateway {
     let view = index.view(&id).unwrap();
     Translator::default().translate(&view.group).gateway
 }
+
+#[test]
+fn backend_without_working_local_endpoint_is_reported() {
+    let mut backends = super::remote::RemoteBackends::default();
+    for (backend, fails, expected) in [
+        ("name: web}", false, None),
+        ("name: web}", true, Some("")),
+        ("name: stock}", false, Some("west")),
+        ("name: gone}", false, Some("")),
+        ("name: web}", false, None),
+    ] {
+        let gateway = gateway_with(&[("name: web}", backend)]);
+        let found = backends.update(&gateway, fails, |_, _| fails);
+        let zones = found.first().map(|backend| backend.zones.join(","));
+        assert_eq!(zones.as_deref(), expected, "{backend}");
+    }
+}
