@@ -35,6 +35,21 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
     await stopAll([replica]);
   });
 
+  it("asks for a confirmation of a plan that breaks requests", async () => {
+    await page.goto(`/gui/edit${ROUTE}`);
+    await edit("kuma.io/service: demo-app", "kuma.io/service: mistyped");
+    for (const button of ["Plan", "Review changes", "Apply anyway"]) {
+      await press(button);
+      await see("This change would make requests fail", page.locator(".callout.bad"));
+    }
+    await inspect("edit-plan-breaking");
+    await page.getByLabel("I accept these failures").check();
+    await press("Apply anyway");
+    await see("This change requires a rollout");
+    await expectStatus(409);
+    await follow("Cancel");
+  });
+
   it("plans, starts, watches and aborts a rollout", async (test) => {
     await page.goto(`/gui/edit${ROUTE}`);
     await edit("value: /old", "value: /sale");
@@ -90,6 +105,9 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
     await page.locator("main tbody a").first().click();
     await card("Alarms").locator("tr", { hasText: "redirects" }).locator("td.failing").first().waitFor();
     await inspect("rollout-alarm");
+    await follow("Overview");
+    await see("staged", card("Current rollouts"));
+    await inspect("overview-rollout");
     await demo.torii(["rollout", "abort"]);
   });
 

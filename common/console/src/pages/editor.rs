@@ -3,6 +3,8 @@
 //!
 //! Every response to a rejected edit contains the user's text again.
 
+mod plan;
+
 use axum::Form;
 use axum::http::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
 use axum::http::request::Builder;
@@ -12,7 +14,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use torii_api_types::batch::AppliedBatch;
-use torii_api_types::plan::{Plan, PlanSection};
+use torii_api_types::plan::{Plan, PlanEffects};
 use torii_api_types::rollout::StartedRollout;
 use torii_auth::AccessVerb;
 use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
@@ -39,6 +41,10 @@ pub(super) struct EditForm {
     /// The parameters of a rollout.
     strategy: String,
     expect: String,
+    /// Not empty if the user accepts what the plan says would fail.
+    breaking: String,
+    /// Present from a breaking plan until the user accepts it, or a later plan breaks nothing.
+    unaccepted: Option<String>,
     #[serde(flatten)]
     confirmation: Confirmation,
 }
@@ -69,7 +75,7 @@ enum Feedback {
     /// The write needs a [`Confirmation`].
     Unconfirmed(ConsoleError),
     /// A dry run, and the plan if the user asked for it.
-    Reviewed(AppliedBatch, Vec<PlanSection>),
+    Reviewed(AppliedBatch, Option<Box<PlanEffects>>),
 }
 
 fn invalid(status: StatusCode, line: u64, reason: String) -> Feedback {
@@ -115,6 +121,12 @@ pub(super) async fn submit(
         form.text.replace("\r\n", "\n"),
         form.base.replace("\r\n", "\n"),
     );
+    if form.action == EditAction::Apply && !form.breaking.is_empty() {
+        form.unaccepted = None;
+    }
+    if form.unaccepted.is_some() && form.action != EditAction::Rollout {
+        form.action = EditAction::Plan;
+    }
     Ok(match process(&request, &address, &mut form).await {
         Ok(applied) => applied,
         Err(feedback) => render(&request, &address, &form, &feedback).into_response(),
@@ -242,17 +254,15 @@ async fn send_text<T: DeserializeOwned>(
 async fn review(
     request: &PageRequest,
     form: &EditForm,
-) -> Result<(AppliedBatch, Vec<PlanSection>), ConsoleError> {
+) -> Result<(AppliedBatch, Option<Box<PlanEffects>>), ConsoleError> {
     if form.action != EditAction::Plan {
         let dry_run = confirmation::for_preview(Request::put("/torii/resources?dryRun=true"));
-        return Ok((send_text(request, dry_run, form).await?, Vec::new()));
+        return Ok((send_text(request, dry_run, form).await?, None));
     }
     // Only admins may see samples of requests.
     let post = Request::post(format!("/torii/plan?replay={}", request.access.admin));
     let Plan { resources, effects } = send_text(request, post, form).await?;
-    let mut sections = vec![effects.gateway_section()];
-    sections.extend(effects.other_sections());
-    Ok((resources, sections))
+    Ok((resources, Some(Box::new(effects))))
 }
 
 async fn stage(request: &PageRequest, form: &EditForm) -> Result<Redirect, ConsoleError> {
@@ -341,6 +351,10 @@ fn render(
         Feedback::Conflict(_) | Feedback::Unconfirmed(_) => (StatusCode::CONFLICT, &[][..]),
         Feedback::None | Feedback::Reviewed(..) => (StatusCode::OK, &[][..]),
     };
+    let is_unaccepted = match feedback {
+        Feedback::Reviewed(_, Some(effects)) => plan::is_breaking(effects),
+        _ => form.unaccepted.is_some(),
+    };
     let is_new = address.name.is_empty();
     let cancel = address.url(if is_new {
         "/gui/resources"
@@ -352,6 +366,7 @@ fn render(
             (request.csrf_field())
             input type="hidden" name="etag" value=(form.etag);
             input type="hidden" name="base" value=(form.base);
+            @if is_unaccepted { input type="hidden" name="unaccepted" value="plan"; }
             // Enter in a field presses the first button, which must not skip the rollout.
             button disabled hidden {}
             div #feedback { (render_feedback(form, feedback)) }
@@ -426,16 +441,13 @@ fn render_feedback(form: &EditForm, feedback: &Feedback) -> Markup {
                 (rollout_controls(form))
                 (form.confirmation.controls(error, "Apply without a rollout"))
             },
-            Feedback::Reviewed(batch, plan) => div #review {
+            Feedback::Reviewed(batch, effects) => div #review {
                 @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (with_code(warning)) } })) }
                 @if is_unchanged(batch) {
                     (callout(Tone::Neutral, "Nothing to apply", &html! { p { "The text is the same as the stored resource." } }))
                 } @else {
                     @for change in &batch.documents { (code::change(change)) }
-                    @if !plan.is_empty() {
-                        (card("Plan", &html! {}, &html! { @for section in plan { div.padded { h3 { (section.title) } pre { (section.lines.join("\n")) } } } }))
-                    }
-                    div.buttons { button.primary name="action" value="apply" { "Apply" } span.muted { "The change is valid" @if !batch.warnings.is_empty() { ", but has warnings" } ". Nothing is stored until you apply it." } }
+                    (plan::render(effects.as_deref(), !batch.warnings.is_empty()))
                     (rollout_controls(form))
                 }
             },

@@ -1,9 +1,12 @@
 //! Overview: is anything wrong?
 
+mod rollouts;
+
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use torii_api_types::rollout::RolloutList;
 use torii_api_types::status::{
     ControlPlaneRole, HostnameState, NodeDisk, ProxyState, RaftTiming, Status,
 };
@@ -23,6 +26,11 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let totals = traffic::read(&request, &[("history", "true")]).await?;
     let by_zone = traffic::read(&request, &[("byZone", "true")]).await?;
     let marks = super::history::marks(&request, status.revision).await;
+    let list: RolloutList = request
+        .rest
+        .get("/torii/rollouts?consistency=stale")
+        .await?;
+    let current = rollouts::current(&list.items, torii_runtime::clock::now());
     let errors = status
         .problems
         .iter()
@@ -38,13 +46,14 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let proxies = status.zones.iter().map(|zone| zone.proxies.len()).sum();
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(&status.problems)))
+        (rollouts::render(&request, &current))
         (traffic::tiles(&totals, &marks))
         (grid(&request, &status, &by_zone))
         (hostnames(&request, &status))
         div.columns { (members(&status)) (expirations(&status)) }
     };
     Ok(ConsolePage {
-        summary: badge(state),
+        summary: badge(rollouts::worst_state(state, &current)),
         actions: html! {
             span.muted {
                 (count(status.zones.len(), "zone", "zones")) " · " (count(proxies, "proxy", "proxies")) " · "

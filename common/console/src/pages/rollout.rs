@@ -251,7 +251,7 @@ fn evidence(
     html! { @if !rows.is_empty() { (card(title, &html! {}, &table)) } }
 }
 
-fn phase_label(phase: RolloutPhase) -> StateLabel {
+pub(super) fn phase_label(phase: RolloutPhase) -> StateLabel {
     match phase {
         RolloutPhase::Queued => (Tone::Neutral, "Queued"),
         RolloutPhase::Progressing => (Tone::Neutral, "Progressing"),
