@@ -66,7 +66,9 @@ def test_case_07_good_change_completes_unnoticed(deployment, site, socket_servic
         revision = rollout.wait_for("Completed")["revision"]
         wait(lambda: not deployment.canaries())
         traffic.wait_for("green", count=200)
-        assert site.xds_responses() == before
+        # Completion only tells each agent that it may save its configuration.
+        before = {address: count + 1 for address, count in before.items()}
+        wait(lambda: site.xds_responses() == before)
         assert rollout.revisions(site.kind) == [revision]
 
         deployment.torii("undo", revision)

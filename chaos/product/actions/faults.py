@@ -52,7 +52,11 @@ def wait_for_gateways(session, parts):
     for proxy in set(parts) & set(session.deployment.proxies):
         # An agent deletes a saved configuration that it cannot replace.
         has_lost_file = any(proxy in parts_on(session, service_of(session, step.split()[1]).host) for step in session.episode if step.startswith("fill-disk"))
-        if has_lost_file or "breaking-patch" in state.versions[PLATFORM].mistakes():
+        # So does a canary, which then needs its zone.
+        zone = {f"{zone_of(proxy)}-zone", *(WEST_NODES if zone_of(proxy) == "west" else ())}
+        lacks_zone = zone & state.impaired or ("partition", proxy) in session.faults
+        may_be_canary = session.rollout or any(step.startswith(("roll-out", "finish-rollout")) for step in session.episode)
+        if has_lost_file or (may_be_canary and lacks_zone) or "breaking-patch" in state.versions[PLATFORM].mistakes():
             continue
         client = session.traffic.clients[Flow("user", "blog", "home", proxy)]
         if session.wait(lambda client=client: not any(result.status for result in client.since(start)), START_SECONDS):

@@ -230,7 +230,14 @@ impl XdsCache {
         loop {
             tokio::select! {
                 _ = refreshes.tick() => self.written.lock().await.content = None,
-                () = self.changed.notified() => tokio::time::sleep(WRITE_DELAY).await,
+                () = self.changed.notified() => {
+                    // Envoy also looks settled for a moment between two steps of a rollback.
+                    let was_settled = self.lock().is_settled();
+                    tokio::time::sleep(WRITE_DELAY).await;
+                    if was_settled {
+                        self.lock().forget_candidate();
+                    }
+                }
                 _ = checks.tick() => self.lock().record_minute(),
             }
             self.save(cipher()).await;
@@ -250,6 +257,12 @@ impl XdsCache {
             return;
         }
         written.is_deleted = false;
+        if !written.is_suspended && self.lock().holds_candidate() {
+            // The file would miss later writes, and so allow what they deny.
+            written.content = None;
+            let _ = tokio::task::spawn_blocking(move || state_dir.remove(StateFile::Config)).await;
+            return;
+        }
         let (content, resources) = {
             let accepted = self.lock();
             let content = accepted.version().map(|version| (version, cipher.clone()));

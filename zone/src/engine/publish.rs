@@ -160,6 +160,9 @@ impl Engine {
                 snapshot: Arc::new(rendered.resources),
                 examination: None,
             };
+            if self.staged_for(&id).is_some() {
+                torii_render::gateway::mark_candidate(Arc::make_mut(&mut desired.snapshot));
+            }
             if let Some(inputs) = gateway {
                 let rejections = self.candidate_rejections(&id, &inputs);
                 self.set_candidate_rejections(&id, rejections);

@@ -1,7 +1,7 @@
 //! Serves the candidates of rollouts beside the stable version (decision 049).
 //!
 //! Every batch reaches all versions, so endpoints and plain writes take effect on the canaries too. A
-//! candidate therefore equals the stable version once its change is stored, and dropping it sends nothing.
+//! candidate therefore equals the stable version once its change is stored, and dropping it changes no route.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

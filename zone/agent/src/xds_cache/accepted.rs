@@ -10,6 +10,7 @@ use torii_ir::name::LOGIN_SECRET_PREFIX;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
+use torii_render::gateway::is_candidate;
 use torii_render::trial::is_trial;
 use torii_render::{TypeUrl, XdsResource};
 
@@ -68,6 +69,10 @@ pub(super) struct AcceptedConfig {
     /// Whether saved clusters were left out, so that Envoy would request its listeners.
     has_deferred_clusters: bool,
     last_nonce: u64,
+    /// Whether the last runtime layer has the mark of a rollout's candidate.
+    is_canary: bool,
+    /// Whether Envoy may have resources of a candidate. They are replaced only after the mark is gone.
+    holds_candidate: bool,
 }
 
 /// Envoy's rejection of a response that had a resource.
@@ -171,6 +176,13 @@ impl AcceptedConfig {
     pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
         if self.source == Source::Zone {
             self.drop_outdated(response);
+            if response.type_url == TypeUrl::Runtime.as_str()
+                && let Some(layer) = response.resources.first()
+                && let Some(body) = &layer.resource
+            {
+                self.is_canary = is_candidate(&body.value);
+                self.holds_candidate |= self.is_canary;
+            }
         }
         let state = self.types.entry(response.type_url.clone()).or_default();
         // Envoy applies removals even if it rejects the response.
@@ -298,6 +310,27 @@ impl AcceptedConfig {
             && self.fallbacks.insert(listener.name.clone())
     }
 
+    /// Returns whether the zone serves the stable version, and Envoy has answered all of it so far.
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_connected
+            && !self.is_canary
+            && self
+                .types
+                .values()
+                .all(|state| state.offered.is_empty() || !state.is_requested_on_stream)
+    }
+
+    pub(super) fn holds_candidate(&self) -> bool {
+        self.holds_candidate
+    }
+
+    /// Allows saving again after a rollout, if Envoy [is settled](Self::is_settled).
+    pub(super) fn forget_candidate(&mut self) {
+        if self.is_settled() {
+            self.holds_candidate = false;
+        }
+    }
+
     /// Records that a minute has passed.
     pub(super) fn record_minute(&mut self) {
         let Some(listeners) = self.types.get_mut(LISTENER).filter(|_| self.is_connected) else {
@@ -341,9 +374,9 @@ impl AcceptedConfig {
     }
 
     /// Returns a number that changes with [`Self::resources`], or `None` if they are no better than
-    /// the file that they came from.
+    /// the file that they came from, or may be a candidate.
     pub(super) fn version(&self) -> Option<u64> {
-        (self.has_listeners && self.version > 0).then_some(self.version)
+        (self.has_listeners && self.version > 0 && !self.holds_candidate).then_some(self.version)
     }
 
     /// Returns what Envoy has, and the saved versions of what it still waits for or has rejected.

@@ -13,10 +13,34 @@ use torii_ir::{Drain, Gateway, Listener};
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
-use crate::resource::XdsResource;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire::{self, tag};
 
 const NAME: &str = "gateway.listeners";
+/// The key that only a canary's layer has.
+const CANDIDATE_KEY: &str = "torii.rollout.candidate";
+
+/// Tells the agent that a gateway's `snapshot` is the candidate of a rollout. The xDS server sends the
+/// layer before all other resources.
+pub fn mark_candidate(snapshot: &mut XdsSnapshot) {
+    let Some(runtime) = snapshot.get(TypeUrl::Runtime, NAME) else {
+        return;
+    };
+    let mut body = runtime.body.to_vec();
+    let mark = BTreeMap::from([(CANDIDATE_KEY, Kind::BoolValue(true))]);
+    // Protobuf merges the occurrences of a message field.
+    wire::append(&mut body, tag::runtime::LAYER, &wire::encode_struct(&mark));
+    snapshot.upsert(
+        TypeUrl::Runtime,
+        XdsResource::from_body(NAME, Bytes::from(body)),
+    );
+}
+
+/// Returns whether an encoded `Runtime` has the mark of [`mark_candidate`].
+pub fn is_candidate(runtime: &[u8]) -> bool {
+    let layer = Runtime::decode(runtime).unwrap_or_default().layer;
+    layer.is_some_and(|layer| layer.fields.contains_key(CANDIDATE_KEY))
+}
 
 /// Builds the runtime layer from the connection limits of the listeners, and the drain.
 pub(super) fn render(gateway: &Gateway) -> XdsResource {

@@ -276,3 +276,31 @@ fn secrets_of_login_are_kept_with_their_saved_table() {
     accept(&mut second, resource(ROUTE, "web", "2", Vec::new()));
     assert!(served_after_restart(&second, secret, &["login:a"]).is_empty());
 }
+
+#[test]
+fn nothing_is_saved_until_candidate_is_replaced() {
+    let name = "gateway.listeners";
+    let layer =
+        |version: &str, body: Vec<u8>| resource(TypeUrl::Runtime.as_str(), name, version, body);
+    let mut snapshot = torii_render::XdsSnapshot::default();
+    snapshot.upsert(
+        TypeUrl::Runtime,
+        XdsResource::from_body(name, Vec::<u8>::new().into()),
+    );
+    torii_render::gateway::mark_candidate(&mut snapshot);
+    let marked = snapshot.get(TypeUrl::Runtime, name).unwrap().body.to_vec();
+
+    let config = &mut connected(Vec::new());
+    accept(config, layer("marked", marked));
+    accept(config, listener("candidate", &[true]));
+    config.forget_candidate();
+    assert_eq!(config.version(), None);
+
+    accept(config, layer("plain", Vec::new()));
+    let ack = offer(config, listener("stable", &[true]));
+    config.forget_candidate();
+    assert_eq!(config.version(), None);
+    config.record_request(&ack);
+    config.forget_candidate();
+    assert!(config.version().is_some());
+}
