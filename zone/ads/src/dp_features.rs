@@ -133,6 +133,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
             "samples" => TrafficFormat::Samples,
             _ => TrafficFormat::Basic,
         },
+        counts_handshakes: text_field(metadata, &["dynamicMetadata", "torii.handshakes"]) == "true",
         policy_socket: path(&["dynamicMetadata", "torii.policySocket"]),
     }
 }

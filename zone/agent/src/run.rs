@@ -226,6 +226,7 @@ impl AgentFlags {
                 absolute_path(traffic.path()),
             );
             metadata.insert("torii.trafficFormat".to_owned(), "samples".to_owned());
+            metadata.insert("torii.handshakes".to_owned(), "true".to_owned());
         }
         let policy_socket = proxy
             .may_be_builtin_gateway()

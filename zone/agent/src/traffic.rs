@@ -4,6 +4,7 @@
 //! pipe is read whether or not the zone is reachable, and counts wait in a bounded table.
 
 mod entry;
+mod hosts;
 mod pending;
 
 use std::io;
@@ -31,6 +32,7 @@ use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
 use crate::endpoint_failures::POLL_DELAY_FACTOR;
 use crate::xds_proxy::ZoneChannel;
 use entry::TrafficEntry;
+use hosts::HostEntry;
 use pending::PendingTraffic;
 
 /// Time between two reports.
@@ -178,9 +180,14 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
             Err(error) => return tracing::warn!(%error, "failed to read the traffic pipe"),
         }
         // The details of a failed login quote the request.
-        match TrafficEntry::parse(&String::from_utf8_lossy(&line)) {
-            // A balancer keeps probing a zone that is unhealthy or drained.
-            Some(entry) if entry.is_health_check() => {}
+        let text = String::from_utf8_lossy(&line);
+        if let Some(fields) = text.strip_prefix("tls\t") {
+            if let Some(entry) = HostEntry::of_connection(fields) {
+                pending.count_connection(&entry);
+            }
+            continue;
+        }
+        match TrafficEntry::parse(&text) {
             Some(entry) => pending.count(&entry),
             None if has_warned => {}
             None => {

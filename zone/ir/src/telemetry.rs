@@ -257,6 +257,8 @@ pub struct AgentTelemetry {
     pub traffic_pipe: Option<Arc<str>>,
     /// What Envoy writes to that pipe.
     pub traffic_format: TrafficFormat,
+    /// Whether the agent also reads a line for each TLS connection from that pipe.
+    pub counts_handshakes: bool,
     /// Path of the socket on which the agent checks passwords and forwards rate limit requests.
     pub policy_socket: Option<Arc<str>>,
 }
@@ -269,6 +271,7 @@ impl AgentTelemetry {
         certificate: None,
         traffic_pipe: None,
         traffic_format: TrafficFormat::Basic,
+        counts_handshakes: false,
         policy_socket: None,
     };
 }

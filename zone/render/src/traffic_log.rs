@@ -57,3 +57,36 @@ pub fn add(
         }
     }
 }
+
+/// Makes those of the rendered `listeners` that have TLS write one line to `pipe` for each connection.
+/// `zone/agent/src/traffic/hosts.rs` parses the lines.
+pub fn add_handshakes(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
+    for listener in listeners {
+        if listener
+            .chains
+            .iter()
+            .all(|chain| chain.tls == ir::DownstreamTls::None)
+        {
+            continue;
+        }
+        let Some(rendered) = snapshot.get(TypeUrl::Listener, &listener.name) else {
+            continue;
+        };
+        // Envoy replaces the characters of a server name that no hostname has.
+        let line = format!(
+            "tls\t%BYTES_RECEIVED%\t%DOWNSTREAM_TLS_VERSION%\t%RESPONSE_FLAGS%\t{}\t%REQUESTED_SERVER_NAME%",
+            listener.port
+        );
+        let log = AccessLog {
+            source: listener.source.clone(),
+            sink: LogSink::File {
+                path: pipe.to_owned(),
+                format: LogValue::Text(line),
+                omit_empty_values: false,
+            },
+            conditions: Vec::new(),
+        };
+        let logged = access_log::with_connection_log(rendered, &log);
+        snapshot.upsert(TypeUrl::Listener, logged);
+    }
+}

@@ -273,6 +273,7 @@ mod tests {
         let report = ProxyTrafficReport {
             node: Vec::new(),
             overloaded: false,
+            hosts: Vec::new(),
             series,
             age_ms,
         };

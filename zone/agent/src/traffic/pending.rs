@@ -10,6 +10,7 @@ use torii_api_types::traffic::{OTHER_SERIES, count_request};
 use torii_status_proto::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
 use super::entry::{TrafficEntry, split_sample, split_series};
+use super::hosts::{HostCounts, HostEntry};
 
 /// Number of series from which requests are counted only by port, until the next report.
 const MAX_SERIES: usize = 10_000;
@@ -26,6 +27,7 @@ struct TrafficBatch {
     since: Instant,
     /// By [`TrafficEntry::series`]. The values get their names when they are taken.
     series: HashMap<String, PendingSeries>,
+    hosts: HostCounts,
 }
 
 #[derive(Default)]
@@ -45,15 +47,33 @@ impl std::fmt::Debug for PendingSeries {
 }
 
 impl PendingTraffic {
+    fn start_batch(&self) -> TrafficBatch {
+        self.started.notify_one();
+        TrafficBatch {
+            since: Instant::now(),
+            series: HashMap::new(),
+            hosts: HostCounts::default(),
+        }
+    }
+
+    pub(super) fn count_connection(&self, entry: &HostEntry<'_>) {
+        let mut batch = self.lock();
+        batch
+            .get_or_insert_with(|| self.start_batch())
+            .hosts
+            .count(entry);
+    }
+
     pub(super) fn count(&self, entry: &TrafficEntry<'_>) {
         let mut batch = self.lock();
-        let TrafficBatch { series, .. } = batch.get_or_insert_with(|| {
-            self.started.notify_one();
-            TrafficBatch {
-                since: Instant::now(),
-                series: HashMap::new(),
-            }
-        });
+        let TrafficBatch { series, hosts, .. } = batch.get_or_insert_with(|| self.start_batch());
+        if let Some(by_host) = HostEntry::of_request(entry) {
+            hosts.count(&by_host);
+        }
+        // A balancer keeps probing a zone that is unhealthy or drained.
+        if entry.is_health_check() {
+            return;
+        }
         let add_to = |pending: &mut PendingSeries| {
             pending.requests += 1;
             pending.has_unknown_key |= entry.has_unknown_key;
@@ -106,6 +126,7 @@ impl PendingTraffic {
             node: Vec::new(),
             overloaded: false,
             series: series.collect(),
+            hosts: batch.hosts.into_series(),
             age_ms: u64::try_from(batch.since.elapsed().as_millis()).unwrap_or(u64::MAX),
         })
     }

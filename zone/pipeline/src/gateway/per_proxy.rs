@@ -248,6 +248,9 @@ impl CachedProxy {
         if let Some(pipe) = &input.telemetry.traffic_pipe {
             let format = input.telemetry.traffic_format;
             traffic_log::add(&gateway.listeners, pipe, format, &mut snapshot);
+            if input.telemetry.counts_handshakes {
+                traffic_log::add_handshakes(&gateway.listeners, pipe, &mut snapshot);
+            }
         }
         Self {
             translator: proxies.clone(),

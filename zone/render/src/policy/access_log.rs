@@ -131,6 +131,17 @@ pub fn with_logs(
     Some(with_body(resource, body, &[]).with_clusters(all))
 }
 
+/// Returns a listener that also writes to a file when any connection ends, even one without a filter chain.
+pub(crate) fn with_connection_log(listener: &XdsResource, log: &ir::AccessLog) -> XdsResource {
+    let mut body = listener.body.to_vec();
+    wire::append(
+        &mut body,
+        tag::listener::ACCESS_LOG,
+        &logger(log).encode_to_vec(),
+    );
+    with_body(listener, body.into(), &[])
+}
+
 fn file_format(format: &LogValue) -> Format {
     match (format, json_value(format).kind) {
         (LogValue::Text(text), _) => Format::TextFormatSource(DataSource {

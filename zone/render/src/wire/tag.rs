@@ -39,7 +39,7 @@ field_numbers! {
         { NAME = 1, DOMAINS = 2, ROUTES = 3, TYPED_PER_FILTER_CONFIG = 15, MATCHER = 21, METADATA = 24 }
     lb_endpoint "envoy.config.endpoint.v3.LbEndpoint" { METADATA = 3 }
     listener "envoy.config.listener.v3.Listener"
-        { FILTER_CHAINS = 3, METADATA = 6, DEFAULT_FILTER_CHAIN = 25 }
+        { FILTER_CHAINS = 3, METADATA = 6, ACCESS_LOG = 22, DEFAULT_FILTER_CHAIN = 25 }
     local_rate_limit "envoy.extensions.filters.network.local_ratelimit.v3.LocalRateLimit"
         { STAT_PREFIX = 1, TOKEN_BUCKET = 2 }
     locality_lb_endpoints "envoy.config.endpoint.v3.LocalityLbEndpoints" { LB_ENDPOINTS = 2 }
