@@ -187,7 +187,7 @@ bench-edge = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/debug) chaos/failover/bench_failover.py target/bench/failover.json
 bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) mkdir -p target/tmp && \
-	$(CARGO) run -q -p torii-rollout --example gate_simulation > target/tmp/gate.json && \
+	$(CARGO) run -q --release -p torii-rollout --example gate_simulation > target/tmp/gate.json && \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_rollout.py target/bench/rollout.json target/tmp/gate.json
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/first_run.py target/bench/first-run.json

@@ -53,6 +53,8 @@ class Session:
         # The action of each owner's last change.
         self.written_by = {}
         self.rollout = self.backup = self.last_write = self.traffic = None
+        # The extra time that slow verdicts of rollouts have taken.
+        self.gate_seconds = 0
         # For each proxy, when it was seen to drop which versions of which owner.
         self.dropped = collections.defaultdict(list)
         self.changed_at, self.process_ids, self.circumstances, self.must_stop = 0, {}, {None: set()}, False

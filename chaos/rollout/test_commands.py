@@ -133,7 +133,7 @@ def test_case_18_required_rollout_refuses_plain_writes(deployment, site):
         rollout.wait_for("Paused", stage=1)
         assert "incident 43" in deployment.torii("audit")
         rollout.command("promote")
-        assert "Ignored signals: slow" in rollout.wait_for("Completed")["message"]
+        assert "Expected signals: slow" in rollout.wait_for("Completed")["message"]
     finally:
         deployment.torii("delete", "rolloutstrategy", strategy)
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from chaos.local.deployment import proxy_name
+from chaos.local.deployment import DIR, proxy_name
 from chaos.rollout.replicas import FINISHED, IGNORE_TIMING, Rollout, stage, wait
 from chaos.rollout.traffic import Traffic
 
@@ -80,12 +80,34 @@ def test_stopped_zone_pauses_its_stage_until_it_returns(deployment, site, traffi
 
 
 @pytest.mark.parametrize("api", ["MeshGatewayRoute"])
-def test_canary_that_leaves_is_replaced(deployment, site, traffic):
+def test_lost_canary_is_retried_and_never_replaced(deployment, site, traffic):
     rollout = site.roll_out([site.app("green")], stage("east", bake="1h"), flags=[IGNORE_TIMING])
     first = rollout.canary()
-    deployment.processes[proxy_name(first)].stop()
-    wait(lambda: rollout.canary() != first)
-    traffic.wait_for("green", [rollout.canary()])
+    process = deployment.processes[proxy_name(first)]
+    for state in ("RolledBack", "Failed"):
+        traffic.wait_for("green", [first])
+        process.stop(signal.SIGKILL)
+        assert rollout.wait_in("east", state)["alarms"][-1]["signal"] == "lost"
+        process.start()
+    assert list(traffic.first("green")) == [first]
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_canary_has_no_saved_configuration_until_rollback(deployment, site, traffic):
+    def saved(address):
+        return list((DIR / proxy_name(address)).rglob("*.config"))
+
+    wait(lambda: all(map(saved, site.zones)))
+    rollout = site.roll_out([site.app("green")], stage("east", bake="1h"), flags=[IGNORE_TIMING])
+    canary = rollout.canary()
+    wait(lambda: not saved(canary))
+    assert all(map(saved, site.others(canary)))
+    rollout.command("abort")
+    wait(lambda: saved(canary))
+    deployment.processes["east"].stop(signal.SIGKILL)
+    deployment.processes[proxy_name(canary)].stop(signal.SIGKILL)
+    deployment.processes[proxy_name(canary)].start()
+    traffic.wait_for("blue", [canary])
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute"])

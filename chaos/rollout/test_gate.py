@@ -1,13 +1,19 @@
 """The health gate stops bad changes, and only those."""
 
+import contextlib
 import os
+import socket
+import ssl
 import time
 
 import grpc
 import pytest
 
+from chaos.harness.clients import HOST, request
 from chaos.local.deployment import ZONES, proxy_name
-from chaos.rollout.replicas import IGNORE_TIMING, PAUSE, backends, stage
+from chaos.local.resources import certificate_secrets
+from chaos.local.services import Certificate
+from chaos.rollout.replicas import APIS, HTTP, IGNORE_TIMING, PAUSE, backends, stage, wait
 from chaos.rollout.traffic import GrpcTraffic, Traffic, run, start_grpc_backend
 
 OUTAGE_SECONDS = max(60 * float(os.environ.get("TORII_ROLLOUT_MINUTES", 2)), 15)
@@ -27,7 +33,7 @@ def check_failure(site, rollout, signal):
 def test_case_08_lost_route_fails_on_canary_only(deployment, site, traffic):
     rollout = site.roll_out([site.lost_route()], *UNTIL_VERDICT)
     canary = rollout.canary()
-    check_failure(site, rollout, "refused")
+    check_failure(site, rollout, "noRoute")
     traffic.wait_for("blue")
     assert list(traffic.first(404)) == [canary] and traffic.results() == {"blue", 404}
 
@@ -94,12 +100,10 @@ def test_case_11_client_that_gets_404_is_not_blamed(site, traffic):
 
 
 @pytest.mark.parametrize("api", ["MeshHTTPRoute"])
-def test_case_12_no_traffic_pauses(site):
+def test_case_12_idle_zones_are_skipped_but_one_must_verify(site):
     rollout = site.roll_out([site.app("green")], stage("east"), stage("west"))
-    east = rollout.wait_for("Paused", stage=0)["zones"]["east"]
-    assert (east["state"], east["requests"], east["minRequests"]) == ("InsufficientTraffic", 0, 100)
-    rollout.command("promote")
-    rollout.wait_for("Paused", stage=1)
+    zones = rollout.wait_for("Paused", stage=1)["zones"]
+    assert {zone["state"] for zone in zones.values()} == {"Skipped"}, zones
     with site.traffic():
         assert {gap.split(":")[0] for gap in rollout.wait_for("Completed")["unverified"]} == {"zone east"}
 
@@ -130,3 +134,43 @@ def test_gate_runs_while_rollout_waits_for_promotion(site, traffic):
     backends()["green"].is_down = True
     rollout.wait_in("east", "RolledBack")
     traffic.wait_for("blue")
+
+
+def first_alarm(rollout, send):
+    """Calls `send` a few times per second until east has an alarm."""
+
+    def alarms():
+        send()
+        return rollout.status()["zones"]["east"]["alarms"]
+
+    return wait(alarms)[0]
+
+
+@pytest.mark.parametrize("api", APIS)
+def test_alarm_names_small_route(site, traffic):
+    site.serve(site.app("blue"), site.route("checkout", "/checkout", ["blue"]))
+    change = [site.app("green"), site.route("checkout", "/checkout", redirect=True)]
+    rollout = site.roll_out(change, *UNTIL_VERDICT, flags=[IGNORE_TIMING])
+    alarm = first_alarm(rollout, lambda: [request(address, "/checkout") for address in site.zones])
+    assert (alarm["signal"], alarm["scope"]["part"]["rule"]["path"]) == ("redirects", "/checkout"), alarm
+
+
+@pytest.mark.parametrize("api", ["MeshHTTPRoute"])
+def test_route_without_requests_is_named_as_unverified(site, traffic):
+    rollout = site.roll_out([site.app("green"), site.route("checkout", "/checkout", ["green"])], stage(), flags=[IGNORE_TIMING])
+    gaps = rollout.wait_for("Completed")["unverified"]
+    assert gaps and all("/checkout" in gap for gap in gaps), gaps
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_untrusted_certificate_raises_alarm(site, traffic):
+    secret = certificate_secrets("untrusted", Certificate.create("untrusted", HOST, ca=Certificate.create("unknown-ca")))[site.is_kuma]
+    gateway = site.gateway({**HTTP, "https": ("HTTPS", 443, None)}, {"https": "untrusted"})
+    rollout = site.roll_out([secret, gateway], *UNTIL_VERDICT, flags=[IGNORE_TIMING])
+    canary, context = rollout.canary(), ssl.create_default_context()
+
+    def connect():
+        with contextlib.suppress(OSError), socket.create_connection((canary, 443), 5) as connection:
+            context.wrap_socket(connection, server_hostname=HOST).close()
+
+    assert first_alarm(rollout, connect)["signal"] == "handshakes"

@@ -212,9 +212,18 @@ impl RolloutRunner {
 
     /// Brings the attempts up to date with the proxies, and the engine with the attempts.
     async fn update(&self, runs: &mut [Run]) {
+        let is_drained = self
+            .proxies
+            .engine
+            .status()
+            .borrow()
+            .hostnames
+            .drain
+            .is_some();
         for at in 0..runs.len() {
             let holder = zone_holder(runs.iter().map(|own| &own.attempt));
             let run = &mut runs[at];
+            run.attempt.gate.set_drained(is_drained);
             self.compare_if_due(run);
             if run.has_current_effect() {
                 run.attempt

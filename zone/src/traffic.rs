@@ -25,7 +25,7 @@ use torii_api_types::traffic::STEP;
 use torii_runtime::clock;
 use torii_status_proto::traffic::v1::ReceivedTraffic;
 
-pub(crate) use by_proxy::{CountsByProxy, ProxyCollector};
+pub(crate) use by_proxy::{CountsByProxy, ProxyCollector, SeriesKey};
 pub(crate) use health::TrafficHealth;
 pub(crate) use rate_limit_service::ProxyRateLimitService;
 use rate_limits::RateLimitTable;

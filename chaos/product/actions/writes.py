@@ -14,6 +14,8 @@ from chaos.product.session import PATIENCE_SECONDS, UNAVAILABLE, require
 
 FINISHED = ("Completed", "Failed", "Aborted", "Superseded")
 ROLLOUT_SECONDS = 75
+# The gate waits this long for more requests of a rarely used route that fails.
+RARE_ROUTE_SECONDS = 300
 
 
 class Rollout(NamedTuple):
@@ -114,6 +116,18 @@ def finish_rollout(session):
         return session.deployment.rest(f"/torii/rollouts/{rollout.name}").echo
 
     session.wait(lambda: status()["phase"] not in (*FINISHED, "Paused"), 15 if session.faults and session.state.impaired else ROLLOUT_SECONDS)
+
+    def is_judging():
+        current = status()
+        return current["phase"] == "Progressing" and any(zone["state"] in ("Baking", "RolledBack") for zone in current["zones"])
+
+    # A history has time for one such wait. After that, a slow rollout is aborted, which claims nothing.
+    if not session.state.impaired:
+        start = time.monotonic()
+        session.wait(is_judging, RARE_ROUTE_SECONDS - session.gate_seconds)
+        session.gate_seconds += time.monotonic() - start
+        # Completion follows the last verdict.
+        session.wait(lambda: status()["phase"] == "Progressing", 5)
     session.torii("rollout", "abort", rollout.name)
     session.rollout = None
     try:

@@ -109,7 +109,7 @@ fn describe_origin(rollout: &RolloutStatus) -> String {
     }
     if !rollout.expected.is_empty() {
         let names = Vec::from_iter(rollout.expected.iter().map(ToString::to_string));
-        text.push_str(&format!("\nignored signals: {}", names.join(", ")));
+        text.push_str(&format!("\nexpected signals: {}", names.join(", ")));
     }
     text
 }

@@ -1,6 +1,7 @@
 //! Staged rollouts: `/torii/rollouts` (decision 049).
 
 mod failover;
+mod signal;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,6 +14,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::batch::AppliedBatch;
 use crate::known_or_default;
 pub use failover::FailoverErrors;
+pub use signal::{Expectation, GateScope, InvalidExpectation, ScopePart, Signal};
 
 /// The request header with the reason why a write skips a required rollout.
 pub const EMERGENCY_HEADER: &str = "torii-emergency";
@@ -23,7 +25,8 @@ pub const EMERGENCY_HEADER: &str = "torii-emergency";
 pub struct RolloutParameters {
     /// The name of a RolloutStrategy. Defaults to the one that the resources require, or `default`.
     pub strategy: Option<String>,
-    /// The signals that the change is meant to raise, separated by commas. The health gate ignores them.
+    /// The signals that the change is meant to raise, separated by commas. Each can have a ceiling, as in
+    /// `refused=20%`.
     pub expect: Option<String>,
 }
 
@@ -70,8 +73,9 @@ pub struct RolloutStatus {
     pub phase: RolloutPhase,
     /// Why it has this phase, and what to do. It changes only with the cause.
     pub message: String,
-    /// The signals that the health gate ignores.
-    pub expected: BTreeSet<Signal>,
+    /// The signals that the change is meant to raise, as `SIGNAL` or `SIGNAL=CEILING%`.
+    #[schema(value_type = Vec<String>)]
+    pub expected: BTreeSet<Expectation>,
     /// The resources that it changes.
     pub resources: Vec<RolloutResource>,
     /// What the stages so far have not verified.
@@ -251,6 +255,8 @@ pub enum RolloutZoneState {
     Passed,
     /// The change affects no gateway of the zone.
     Unaffected,
+    /// The zone is drained or idle, so the stage does not wait for it. The health gate keeps running.
+    Skipped,
     /// The bake time is over, but too few requests were counted.
     InsufficientTraffic,
     /// The alarms could not be attributed. The zone serves the stable version.
@@ -279,54 +285,6 @@ impl fmt::Display for RolloutZoneState {
     }
 }
 
-/// A share of requests that the health gate watches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Signal {
-    /// Server errors of backends, including those of gRPC, and failures to reach them.
-    Failed,
-    /// Requests without a route, and those that the gateway denies, limits or rejects.
-    Refused,
-    /// Client errors of backends.
-    ClientErrors,
-    /// Redirects.
-    Redirects,
-    /// Canceled requests, and those that take over twice the baseline's 95th percentile.
-    Slow,
-    /// The requests of the baseline that a port no longer gets, as after failed TLS handshakes.
-    Silent,
-}
-
-impl Signal {
-    /// All signals.
-    pub const ALL: [Self; 6] = [
-        Self::Failed,
-        Self::Refused,
-        Self::ClientErrors,
-        Self::Redirects,
-        Self::Slow,
-        Self::Silent,
-    ];
-}
-
-impl fmt::Display for Signal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
-}
-
-impl std::str::FromStr for Signal {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|own| own.to_string() == name);
-        found.ok_or_else(|| {
-            let names = Self::ALL.map(|own| own.to_string());
-            format!("must be one of {}", names.join(", "))
-        })
-    }
-}
-
 /// A share of requests, in millionths.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
@@ -342,25 +300,6 @@ impl From<f64> for Share {
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.2}%", f64::from(self.0) / 1e4)
-    }
-}
-
-/// The requests of a gateway that the health gate judges together.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
-pub struct GateScope {
-    /// The gateway.
-    pub gateway: ResourceKey,
-    /// A port. Absent for the changed routes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub port: Option<u32>,
-}
-
-impl fmt::Display for GateScope {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.port {
-            Some(port) => write!(f, "port {port} of {}", self.gateway),
-            None => write!(f, "the changed routes of {}", self.gateway),
-        }
     }
 }
 
@@ -383,6 +322,9 @@ pub struct SignalEvidence {
     pub control: Option<Share>,
     /// The share before the zone served the candidate.
     pub baseline: Share,
+    /// The highest share that is allowed, if the signal is expected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ceiling: Option<Share>,
 }
 
 impl fmt::Display for SignalEvidence {

@@ -3,24 +3,27 @@
 //! Real errors come in bursts, so no threshold tells a bad change from a scanner or a backend restart.
 //! The gate rolls back on every alarm, and fails the change only if the errors return with it twice.
 
+mod alarms;
+mod describe;
 pub mod failover;
+mod limits;
+mod record;
 mod scope;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use torii_api_types::rollout::{
-    GateScope, RolloutZoneState as State, RolloutZoneStatus, Signal, SignalEvidence,
+    Expectation, GateScope, RolloutZoneState as State, ScopePart, Signal, SignalEvidence,
 };
 use torii_status_proto::traffic::v1::Counts;
 
-use scope::{Baseline, Ratio, ScopeHistory};
+use scope::{REQUEST_SIGNALS, ScopeHistory};
 
 /// The lengths of time in which the gate looks for an alarm, in seconds.
 const WINDOWS: [u64; 4] = [2, 10, 60, MAX_WINDOW];
 const MAX_WINDOW: u64 = 300;
-/// The window in which the control is judged, and the one that status shows.
+/// The window in which the control is judged.
 const CONTROL_WINDOW: u64 = 10;
-const EVIDENCE_WINDOW: u64 = 60;
 /// The requests with a signal that an alarm needs, and the expected ones that `silent` needs.
 const MIN_COUNT: f64 = 5.0;
 const MIN_EXPECTED: f64 = 30.0;
@@ -28,8 +31,6 @@ const MIN_EXPECTED: f64 = 30.0;
 const MIN_TIMING_WINDOW: u64 = 4;
 /// Time after a switch in which requests wait for new connections. That returns with every change.
 const WARM_UP: u64 = 4;
-/// The confidence of an alarm, in standard deviations.
-const Z_SCORE: f64 = 3.0;
 /// Time after a switch of versions in which reports still have requests of the other one.
 const REPORT_DELAY: u64 = 2;
 /// Minimum time without the errors before the candidate is served again, and the time allowed for that.
@@ -42,8 +43,8 @@ const REPEATS: u32 = 2;
 const MAX_ALARMS: usize = 6;
 /// Time without complete reports, beyond the bake time, after which a stage lacks data.
 const MAX_INCOMPLETE: u64 = 30;
-/// Maximum number of signals in a status.
-const MAX_EVIDENCE: usize = 48;
+/// Time that a lost canary has to return.
+const MAX_ABSENCE: u64 = 120;
 
 /// The requests that one proxy has reported for a scope in one second.
 #[derive(Clone, Debug, Default)]
@@ -59,7 +60,8 @@ pub struct ProxyCounts {
 /// What a zone has counted in one second.
 #[derive(Clone, Debug, Default)]
 pub struct GateInput {
-    /// Every scope, with every connected proxy of its gateway that counts requests.
+    /// Every scope, with every connected proxy of its gateway that counts requests. A part has only the
+    /// proxies that had requests for it, and is missing without any.
     pub scopes: BTreeMap<GateScope, Vec<ProxyCounts>>,
     /// The scopes whose requests count toward `minRequests`.
     pub required: BTreeSet<GateScope>,
@@ -91,6 +93,8 @@ struct StageProgress {
 /// An alarm that the change may have caused.
 #[derive(Clone, Debug)]
 struct Alarm {
+    /// Where it was found. The evidence may name a part of that.
+    scope: GateScope,
     evidence: SignalEvidence,
     /// The share above which the errors count as present.
     raised: f64,
@@ -116,8 +120,17 @@ enum Mode {
 #[derive(Clone, Debug)]
 pub struct HealthGate {
     baseline_seconds: u64,
-    signals: Vec<Signal>,
+    expected: BTreeSet<Expectation>,
     scopes: BTreeMap<GateScope, ScopeHistory>,
+    /// How many of the scopes are parts.
+    parts: usize,
+    /// The requests of all replicas on the affected ports, since the baseline began.
+    port_requests: u64,
+    /// See [`Self::find_suspect`].
+    suspect: Option<GateScope>,
+    is_drained: bool,
+    /// Stays set, because clients return slowly after a drain.
+    was_drained: bool,
     mode: Mode,
     /// Seconds since the canaries last changed their version.
     elapsed: u64,
@@ -126,71 +139,27 @@ pub struct HealthGate {
     stage: StageProgress,
 }
 
-/// Returns the share above which `total` requests raise an alarm. There, the lower bound of the Wilson
-/// interval exceeds one and a half times the `reference` share plus 0.25%.
-fn alarm_share(reference: f64, total: f64) -> f64 {
-    let limit = (1.5 * reference + 0.0025).min(1.0);
-    limit + Z_SCORE * (limit * (1.0 - limit) / total.max(1.0)).sqrt()
-}
-
-fn exceeds(ratio: Ratio, reference: f64) -> bool {
-    ratio.count >= MIN_COUNT && ratio.share() > alarm_share(reference, ratio.total)
-}
-
-/// Errors that are there when the candidate `is_new` raise an alarm even if the control has some too: those
-/// may have another cause, and a rollback costs little.
-fn has_alarm(history: &ScopeHistory, signal: Signal, window: u64, is_new: bool) -> bool {
-    let canary = history.canary(signal, 0..window);
-    let control = || history.control(signal, 0..window).share();
-    if signal == Signal::Silent {
-        return canary.total >= MIN_EXPECTED && canary.share() > 0.75 && control() < 0.5;
-    }
-    // The switch itself can slow down the replicas that share a host.
-    let needs_control = !is_new || signal == Signal::Slow || !history.baseline.is_measured;
-    exceeds(canary, canary.baseline()) && (!needs_control || exceeds(canary, control()))
-}
-
-fn evidence(scope: &GateScope, own: &ScopeHistory, signal: Signal, window: u64) -> SignalEvidence {
-    let (canary, control) = (
-        own.canary(signal, 0..window),
-        own.control(signal, 0..window),
-    );
-    SignalEvidence {
-        scope: scope.clone(),
-        signal,
-        window_seconds: window,
-        requests: canary.total as u64,
-        candidate: canary.share().into(),
-        control: (control.total >= 1.0).then(|| control.share().into()),
-        baseline: canary.baseline().into(),
-    }
-}
-
-impl Alarm {
-    /// Describes an alarm for what was `seen` on the canaries or on the control.
-    fn new(evidence: SignalEvidence, history: &ScopeHistory, seen: Ratio) -> Self {
-        let baseline = history.canary(evidence.signal, 0..MAX_WINDOW).baseline();
-        Self {
-            raised: match evidence.signal {
-                // The rate of requests varies more than the share of errors.
-                Signal::Silent => 0.5,
-                _ => baseline + (seen.share() - seen.baseline()) / 4.0,
-            },
-            delay: REPORT_DELAY + history.longest_seconds(evidence.window_seconds),
-            trial: 0,
-            repeats: 0,
-            evidence,
-        }
+/// Returns whether a signal is judged in a scope.
+fn applies(signal: Signal, scope: &GateScope) -> bool {
+    match scope.part {
+        Some(ScopePart::Handshakes(_)) => signal == Signal::Handshakes,
+        Some(ScopePart::HealthEndpoint(_)) => signal == Signal::Unhealthy,
+        Some(_) if signal == Signal::Silent => false,
+        _ => REQUEST_SIGNALS.contains(&signal),
     }
 }
 
 impl HealthGate {
-    /// Creates a gate that measures the stable version, and that ignores the `expected` signals.
-    pub fn new(baseline_seconds: u64, expected: &BTreeSet<Signal>) -> Self {
-        let signals = Signal::ALL.into_iter();
+    /// Creates a gate that measures the stable version, and that allows the `expected` signals.
+    pub fn new(baseline_seconds: u64, expected: &BTreeSet<Expectation>) -> Self {
         Self {
             baseline_seconds,
-            signals: signals.filter(|own| !expected.contains(own)).collect(),
+            expected: expected.clone(),
+            parts: 0,
+            port_requests: 0,
+            suspect: None,
+            is_drained: false,
+            was_drained: false,
             scopes: BTreeMap::new(),
             mode: Mode::Measuring(VecDeque::new()),
             elapsed: 0,
@@ -211,25 +180,62 @@ impl HealthGate {
 
     /// Starts a stage. The first one fixes the baseline. An alarm of the previous one can still repeat.
     pub fn start_stage(&mut self, goal: StageGoal) {
+        // Without a goal, a skipped zone would pass, and vouch for the change.
+        if goal == StageGoal::default() && self.state() == State::Skipped {
+            return;
+        }
         self.stage = StageProgress {
             goal,
             ..StageProgress::default()
         };
-        if let Mode::Measuring(seconds) = &self.mode {
-            let scopes = seconds.back().into_iter().flat_map(|own| own.scopes.keys());
-            let history = |scope| ScopeHistory::new(baseline(seconds, scope));
-            self.scopes = scopes.map(|own| (own.clone(), history(own))).collect();
+        if let Mode::Measuring(seconds) = &mut self.mode {
+            let seconds = std::mem::take(seconds);
+            self.set_baseline(&seconds);
         }
         if matches!(self.mode, Mode::Measuring(_) | Mode::Inconclusive(_)) {
             self.switch(Mode::Serving(None));
         }
     }
 
-    /// Serves the stable version until the next stage, for a cause that is not in the counts.
-    pub fn give_up(&mut self, cause: String) {
-        if self.serves_candidate() {
-            self.switch(Mode::Inconclusive(cause));
-        }
+    /// Records whether the zone is drained.
+    pub const fn set_drained(&mut self, is_drained: bool) {
+        self.is_drained = is_drained;
+        self.was_drained |= is_drained;
+    }
+
+    /// Rolls back because the canary in `scope` has disconnected. Fails the change if the last alarm
+    /// was such a loss too.
+    pub fn record_loss(&mut self, scope: &GateScope) {
+        let Mode::Serving(last) = &self.mode else {
+            return;
+        };
+        let is_repeat = last
+            .as_ref()
+            .is_some_and(|last| last.evidence.signal == Signal::Lost);
+        let alarm = Alarm {
+            evidence: self.evidence(scope, &ScopeHistory::default(), Signal::Lost, self.elapsed),
+            scope: scope.clone(),
+            raised: 0.0,
+            delay: REPORT_DELAY,
+            trial: (5 * self.elapsed).clamp(2 * MIN_QUIET, MAX_WINDOW),
+            repeats: if is_repeat { REPEATS } else { 0 },
+        };
+        self.roll_back(alarm);
+    }
+
+    /// Returns the share up to which a signal is expected. Of several ceilings, the lowest counts.
+    pub fn ceiling(&self, signal: Signal) -> Option<f64> {
+        let expected = self
+            .expected
+            .iter()
+            .find(|expected| expected.signal == signal)?;
+        Some(f64::from(expected.ceiling_percent) / 100.0)
+    }
+
+    /// Returns whether no share of a signal is an alarm.
+    pub fn ignores(&self, signal: Signal) -> bool {
+        self.ceiling(signal) == Some(1.0)
+            || self.was_drained && matches!(signal, Signal::Silent | Signal::Unhealthy)
     }
 
     fn switch(&mut self, mode: Mode) {
@@ -245,30 +251,35 @@ impl HealthGate {
             }
             return seconds.push_back(input);
         }
-        for scope in input.scopes.keys() {
-            self.scopes.entry(scope.clone()).or_default();
-        }
-        for (scope, history) in &mut self.scopes {
-            let proxies = input.scopes.get(scope).map_or(&[][..], Vec::as_slice);
-            history.push(proxies, input.is_complete);
-        }
+        self.add_second(&input);
         match self.mode.clone() {
             Mode::Serving(last) => self.judge_candidate(last, &input),
+            Mode::RolledBack(alarm) if alarm.evidence.signal == Signal::Lost => {
+                self.await_canaries(alarm, &input)
+            }
             Mode::RolledBack(alarm) => self.judge_rollback(alarm),
             Mode::Measuring(_) | Mode::Inconclusive(_) | Mode::Failed(_) => {}
         }
     }
 
     fn all_signals(&self) -> impl Iterator<Item = (&GateScope, &ScopeHistory, Signal)> {
-        self.signals.iter().flat_map(|signal| {
-            let scopes = self.scopes.iter();
-            scopes.map(|(scope, history)| (scope, history, *signal))
+        let signals = Signal::COUNTED
+            .into_iter()
+            .filter(move |signal| !self.ignores(*signal));
+        signals.flat_map(move |signal| {
+            self.scopes
+                .iter()
+                .filter(move |(scope, _)| applies(signal, scope))
+                .map(move |(scope, history)| (scope, history, signal))
         })
     }
 
-    fn judge_candidate(&mut self, last: Option<Alarm>, input: &GateInput) {
-        let last = last.filter(|last| self.elapsed <= last.delay + last.trial);
-        if let Some(alarm) = self.find_alarm(last.as_ref()) {
+    fn judge_candidate(&mut self, mut last: Option<Alarm>, input: &GateInput) {
+        last.take_if(|alarm| !self.is_on_trial(alarm));
+        if let Some(mut alarm) = self.find_alarm(last.as_ref()) {
+            if let Some(evidence) = self.narrow(&alarm.evidence) {
+                alarm.evidence = evidence;
+            }
             return self.roll_back(alarm);
         }
         self.mode = Mode::Serving(last);
@@ -281,9 +292,9 @@ impl HealthGate {
             } else if self.stage.discarded_seconds >= bake_seconds + MAX_ROLLBACK {
                 // Only a paused rollout gives way to the next one.
                 let seconds = self.stage.discarded_seconds;
-                self.give_up(format!(
+                self.switch(Mode::Inconclusive(format!(
                     "the stable replicas had errors for {seconds} s of the stage"
-                ));
+                )));
             }
             return;
         }
@@ -293,55 +304,9 @@ impl HealthGate {
         } else {
             self.stage.incomplete_seconds += 1;
         }
-        for (scope, history) in &self.scopes {
-            if input.required.contains(scope) {
-                let requests = self.stage.requests.entry(scope.clone()).or_default();
-                if self.elapsed > REPORT_DELAY {
-                    let added = history.canary(Signal::Failed, 0..1).total;
-                    *requests = requests.saturating_add(added as u64);
-                }
-            }
-        }
-    }
-
-    /// Returns an alarm of the canaries, and prefers one that repeats `last`.
-    fn find_alarm(&self, last: Option<&Alarm>) -> Option<Alarm> {
-        let is_new = self.stage.alarms.is_empty() && self.elapsed <= CONTROL_WINDOW;
-        let alarms = self.all_signals().filter_map(|(scope, history, signal)| {
-            let (skipped, shortest) = match signal {
-                Signal::Slow => (WARM_UP, MIN_TIMING_WINDOW),
-                Signal::Silent => (0, MIN_TIMING_WINDOW),
-                _ => (0, 1),
-            };
-            let windows = WINDOWS.map(|own| own.min(self.elapsed.saturating_sub(skipped)));
-            let mut windows = windows.into_iter().filter(|own| *own >= shortest);
-            let window = windows.find(|window| has_alarm(history, signal, *window, is_new))?;
-            let seen = history.canary(signal, 0..window);
-            let mut alarm = Alarm::new(evidence(scope, history, signal, window), history, seen);
-            let longest = self.stage.goal.bake_seconds.max(2 * window).min(MAX_WINDOW);
-            alarm.trial = longest.min(5 * window.max(WINDOWS[0]));
-            if let Some(last) = last.filter(|last| last.evidence.signal == signal) {
-                // A burst that began later is not a repeat, so the first half must have had the errors too.
-                let effective = self.elapsed.saturating_sub(last.delay);
-                let first_half = history.canary(signal, effective / 2..effective);
-                if effective == 0 || first_half.share() > alarm.raised {
-                    (alarm.repeats, alarm.trial) = (last.repeats + 1, alarm.trial.max(last.trial));
-                }
-            }
-            Some(alarm)
-        });
-        alarms.min_by_key(|alarm| std::cmp::Reverse(alarm.repeats))
-    }
-
-    fn find_control_alarm(&self) -> Option<Alarm> {
-        self.all_signals().find_map(|(scope, history, signal)| {
-            let control = history.control(signal, 0..CONTROL_WINDOW);
-            let evidence = || evidence(scope, history, signal, CONTROL_WINDOW);
-            (signal != Signal::Silent
-                && history.baseline.is_measured
-                && exceeds(control, control.baseline()))
-            .then(|| Alarm::new(evidence(), history, control))
-        })
+        self.count_required(input);
+        let is_baked = self.stage.baked_seconds >= self.stage.goal.bake_seconds;
+        self.suspect = if is_baked { self.find_suspect() } else { None };
     }
 
     fn roll_back(&mut self, alarm: Alarm) {
@@ -358,13 +323,23 @@ impl HealthGate {
         });
     }
 
+    fn await_canaries(&mut self, alarm: Alarm, input: &GateInput) {
+        if input.is_complete && self.elapsed >= MIN_QUIET {
+            self.switch(Mode::Serving(Some(alarm)));
+        } else if self.elapsed >= MAX_ABSENCE {
+            self.switch(Mode::Inconclusive(format!(
+                "{} left while it served the candidate, and has not returned. If it was removed on purpose, abort the rollout and retry it",
+                alarm.scope
+            )));
+        }
+    }
+
     fn judge_rollback(&mut self, alarm: Alarm) {
-        let SignalEvidence { scope, signal, .. } = &alarm.evidence;
         let quiet = alarm.evidence.window_seconds.max(MIN_QUIET);
         let recent = self
             .scopes
-            .get(scope)
-            .map(|own| own.canary(*signal, 0..quiet));
+            .get(&alarm.scope)
+            .map(|history| history.canary(alarm.evidence.signal, 0..quiet));
         if self.elapsed >= quiet + alarm.delay && recent.unwrap_or_default().share() <= alarm.raised
         {
             self.switch(Mode::Serving(Some(alarm)));
@@ -386,106 +361,22 @@ impl HealthGate {
         let StageProgress { goal, .. } = self.stage;
         let is_baked = self.stage.baked_seconds >= goal.bake_seconds;
         let lacks_reports = self.stage.incomplete_seconds >= goal.bake_seconds + MAX_INCOMPLETE;
+        // Even a standby zone gets a few requests from scanners.
+        let is_idle = self.port_requests <= goal.min_requests / 10;
         match self.mode {
             Mode::Measuring(_) => State::Baseline,
             Mode::RolledBack(_) => State::RolledBack,
             Mode::Inconclusive(_) => State::Inconclusive,
             Mode::Failed(_) => State::Failed,
+            Mode::Serving(None) if self.suspect.is_some() && !self.is_drained => State::Baking,
             Mode::Serving(None) if is_baked && self.requests() >= goal.min_requests => {
                 State::Passed
             }
+            Mode::Serving(None) if self.is_drained || is_baked && is_idle => State::Skipped,
             Mode::Serving(None) if is_baked || lacks_reports => State::InsufficientTraffic,
             Mode::Serving(_) => State::Baking,
         }
     }
-
-    /// Adds the state and its evidence to a zone's status.
-    pub fn describe(&self, status: &mut RolloutZoneStatus) {
-        let StageProgress { goal, .. } = self.stage;
-        status.state = self.state();
-        (status.bake_seconds, status.min_requests) = (goal.bake_seconds, goal.min_requests);
-        status.baked_seconds = self.stage.baked_seconds.min(goal.bake_seconds);
-        status.requests = self.requests();
-        status.alarms.clone_from(&self.stage.alarms);
-        status.message = match &self.mode {
-            Mode::Measuring(_) => format!(
-                "it has measured the stable version for {} of {} s",
-                self.elapsed.min(self.baseline_seconds),
-                self.baseline_seconds
-            ),
-            Mode::RolledBack(alarm) => format!(
-                "{}. It serves the stable version to see whether that ends",
-                alarm.evidence
-            ),
-            Mode::Inconclusive(cause) => cause.clone(),
-            Mode::Failed(evidence) => {
-                format!("{evidence}, and it returned twice with the change")
-            }
-            Mode::Serving(Some(_)) => {
-                "it serves the candidate again, to see whether the alarm repeats".to_owned()
-            }
-            Mode::Serving(None) if goal == StageGoal::default() => {
-                "it keeps the canaries of an earlier stage".to_owned()
-            }
-            Mode::Serving(None) if self.control_alarm_seconds > 0 => {
-                "the stable replicas have errors too, so this time does not count".to_owned()
-            }
-            Mode::Serving(None) => format!(
-                "the candidate has had {} of {} s, and {} of {} requests",
-                status.baked_seconds, goal.bake_seconds, status.requests, goal.min_requests
-            ),
-        };
-        self.describe_limits(status);
-        if self.serves_candidate() {
-            let window = self.elapsed.min(EVIDENCE_WINDOW);
-            let all = self.all_signals();
-            let all = all.map(|(scope, history, signal)| evidence(scope, history, signal, window));
-            let shown = all.filter(|own| {
-                let highest = own.candidate.max(own.baseline);
-                own.signal == Signal::Failed || highest.max(own.control.unwrap_or_default()).0 > 0
-            });
-            status.signals = shown.take(MAX_EVIDENCE).collect();
-        }
-    }
-
-    /// Says what the traffic of the stage could not have shown.
-    fn describe_limits(&self, status: &mut RolloutZoneStatus) {
-        let is_baked = status.bake_seconds > 0 && status.baked_seconds == status.bake_seconds;
-        for (scope, requests) in self.stage.requests.iter().take(MAX_EVIDENCE) {
-            let history = self.scopes.get(scope);
-            let baseline = history.map_or(0.0, |own| {
-                own.canary(Signal::Failed, 0..MAX_WINDOW).baseline()
-            });
-            let windows = self.stage.baked_seconds.max(MAX_WINDOW) as f64 / MAX_WINDOW as f64;
-            let total = *requests as f64 / windows;
-            let share = alarm_share(baseline, total).max(MIN_COUNT / total);
-            if share < 1.0 {
-                status.detectable = status.detectable.max(Some(share.into()));
-            } else if is_baked && total > MIN_EXPECTED {
-                let gap = format!("most requests on {scope} already failed before the change");
-                status.unknown.push(gap);
-            } else if is_baked {
-                status
-                    .unknown
-                    .push(format!("too few requests reached {scope}"));
-            }
-        }
-    }
-}
-
-/// Returns the baseline of a scope. One without requests, such as a new route, takes that of the ports.
-fn baseline(seconds: &VecDeque<GateInput>, scope: &GateScope) -> Baseline {
-    let select = |includes: &dyn Fn(&GateScope) -> bool| {
-        let selected = seconds.iter().map(|second| {
-            let scopes = second.scopes.iter().filter(|(own, _)| includes(own));
-            Vec::from_iter(scopes.flat_map(|(_, proxies)| proxies))
-        });
-        Vec::from_iter(selected)
-    };
-    let ports = || select(&|own| own.gateway == scope.gateway && own.port.is_some());
-    Baseline::new(&select(&|own| own == scope), scope.port.is_some())
-        .or_else(|| Baseline::new(&ports(), false))
-        .unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -228,7 +228,7 @@ impl Rollout {
 
     fn is_done(&self, zone: &RolloutZoneStatus) -> bool {
         match zone.state {
-            State::Passed | State::Unaffected | State::Unsupported => true,
+            State::Passed | State::Unaffected | State::Unsupported | State::Skipped => true,
             State::InsufficientTraffic => self.proceeds_without_data(),
             _ => false,
         }
@@ -251,8 +251,12 @@ impl Rollout {
         let missing = named.find(|name| zones.iter().all(|own| own.zone != **name));
         let states = || zones.iter().filter(|own| self.is_in_stage(own));
         let is_last = self.status.stage + 1 == self.strategy.stages.len();
-        let is_idle =
-            |own: &RolloutZoneStatus| matches!(own.state, State::Unsupported | State::Unaffected);
+        let is_idle = |zone: &RolloutZoneStatus| {
+            matches!(
+                zone.state,
+                State::Unsupported | State::Unaffected | State::Skipped
+            )
+        };
         // The change may affect only zones that no stage includes.
         let has_no_evidence = states().all(is_idle)
             && states().any(|own| own.state == State::Unsupported)
@@ -373,7 +377,7 @@ impl Rollout {
         let mut message = "the change is stored, and all proxies get it".to_owned();
         if !self.status.expected.is_empty() {
             let names = Vec::from_iter(self.status.expected.iter().map(ToString::to_string));
-            message += &format!(". Ignored signals: {}", names.join(", "));
+            message += &format!(". Expected signals: {}", names.join(", "));
         }
         if !self.status.unverified.is_empty() {
             let name = &self.status.name;

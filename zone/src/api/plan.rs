@@ -5,6 +5,7 @@
 
 mod effects;
 mod hostnames;
+mod parts;
 mod placeholders;
 mod problems;
 mod rollout;

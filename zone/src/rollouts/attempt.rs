@@ -1,28 +1,26 @@
 //! One attempt of a rollout in this zone: its canaries, the input of its health gate, and its status. Pure:
 //! no I/O, clock or randomness.
 
+mod counts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_api_types::rollout::{GateScope, RolloutZoneState as State, RolloutZoneStatus};
+use torii_api_types::rollout::{
+    GateScope, RolloutZoneState as State, RolloutZoneStatus, ScopePart,
+};
 use torii_api_types::status::original_key;
-use torii_api_types::traffic::add_counts;
 use torii_index::ProxyId;
 use torii_resource::ResourceKey;
 use torii_rollout::RunningRollout;
-use torii_rollout::gate::{GateInput, HealthGate, ProxyCounts, StageGoal};
-use torii_status_proto::traffic::v1::Counts;
+use torii_rollout::gate::{HealthGate, StageGoal};
 
 use crate::api::plan::{AffectedGateway, CandidateEffect};
-use crate::traffic::CountsByProxy;
 
 /// Time after which a proxy's reports have stopped. An agent sends one at least every three seconds, from
 /// its first request on.
 const MAX_SILENCE_SECONDS: u64 = 5;
-/// How many more canaries than it has a stage may lose. A candidate that stops its proxies must not move on
-/// from one replica to the next forever.
-const MAX_EXTRA_LOSSES: usize = 3;
 /// Maximum number of entries in `unknown`, and the size of `detail` in bytes.
-const MAX_UNKNOWN: usize = 20;
+const MAX_UNKNOWN: usize = 60;
 const MAX_DETAIL_BYTES: usize = 2 << 10;
 
 /// What the zone knows about a connected proxy.
@@ -44,7 +42,7 @@ pub(super) struct Attempt {
     pub(super) verdict: Option<RolloutZoneStatus>,
     /// `None` until it is first computed.
     pub(super) effect: Option<CandidateEffect>,
-    gate: HealthGate,
+    pub(super) gate: HealthGate,
     /// The last stage that the gate has started.
     started_stage: Option<usize>,
     /// A failure that is not in the counts.
@@ -54,14 +52,14 @@ pub(super) struct Attempt {
     /// Whether it has ever waited.
     has_waited: bool,
     replicas: BTreeMap<ProxyId, Replica>,
-    /// The proxies that serve the candidate while the gate allows that.
-    chosen: BTreeSet<ProxyId>,
-    /// The canaries that have disconnected in this stage.
-    losses: usize,
+    /// The proxies that serve the candidate while the gate allows that, with their gateways.
+    chosen: BTreeMap<ProxyId, ResourceKey>,
+    /// The canaries of the last few seconds, the newest first.
+    recent_canaries: Vec<BTreeSet<ProxyId>>,
     /// The canaries that have disconnected, until they have acknowledged their configuration again.
     lost: BTreeSet<ProxyId>,
-    /// The new routes that have had a request.
-    used_routes: BTreeSet<ResourceKey>,
+    /// The rules that have had a request on a match that the candidate removes.
+    removed_in_use: BTreeSet<ScopePart>,
     /// Seconds since the last report, for the proxies that have sent one.
     silence: BTreeMap<ProxyId, u64>,
 }
@@ -97,10 +95,10 @@ impl Attempt {
             is_blocked: false,
             has_waited: false,
             replicas: BTreeMap::new(),
-            chosen: BTreeSet::new(),
-            losses: 0,
+            chosen: BTreeMap::new(),
+            recent_canaries: Vec::new(),
             lost: BTreeSet::new(),
-            used_routes: BTreeSet::new(),
+            removed_in_use: BTreeSet::new(),
             silence: BTreeMap::new(),
         }
     }
@@ -139,7 +137,11 @@ impl Attempt {
     /// Returns the proxies that should serve the candidate now.
     pub(super) fn canaries(&self) -> BTreeSet<ProxyId> {
         let is_served = self.gate.serves_candidate() && self.result().is_none();
-        self.chosen.iter().filter(|_| is_served).cloned().collect()
+        if is_served {
+            self.chosen.keys().cloned().collect()
+        } else {
+            BTreeSet::new()
+        }
     }
 
     /// Starts the current stage if it is due, or fails if the candidate has an error. Both wait for the
@@ -189,7 +191,9 @@ impl Attempt {
                     bake_seconds: stage.bake_seconds(),
                     min_requests: strategy.required_requests(),
                 }));
-            (self.started_stage, self.losses) = (Some(status.stage), 0);
+            self.started_stage = Some(status.stage);
+            // Only `promote` ends a stage that still misses a canary.
+            self.chosen.retain(|id, _| self.replicas.contains_key(id));
         }
     }
 
@@ -214,18 +218,35 @@ impl Attempt {
                 &detail,
             );
         }
-        let lost = canaries.iter().filter(|id| !self.replicas.contains_key(id));
-        self.losses += lost.clone().count();
-        self.lost.extend(lost.cloned());
-        self.lost
-            .retain(|id| self.replicas.get(id).is_none_or(|own| own.is_pending));
-        if !canaries.is_empty() && self.losses > canaries.len() + MAX_EXTRA_LOSSES {
-            let losses = self.losses;
-            let cause =
-                format!("{losses} canaries have disconnected; check the logs of the proxies");
-            self.gate.give_up(cause);
+        self.lost.retain(|id| {
+            self.replicas
+                .get(id)
+                .is_none_or(|replica| replica.is_pending)
+        });
+        for (id, gateway) in &self.chosen {
+            // A connected canary also leaves when the change no longer affects its gateway.
+            let is_affected = self
+                .effect
+                .iter()
+                .any(|effect| effect.gateways.contains_key(gateway));
+            let has_left = !self.replicas.contains_key(id) && (is_affected || read(id).is_none());
+            if has_left && canaries.contains(id) {
+                self.lost.insert(id.clone());
+                self.gate.record_loss(&GateScope {
+                    gateway: gateway.clone(),
+                    port: None,
+                    part: Some(ScopePart::Replica(id.to_string())),
+                });
+            }
         }
-        self.chosen = self.gateways().flat_map(|own| self.choose(own)).collect();
+        // The candidate may be what stops a canary, so no other replica takes its place.
+        if self.gate.serves_candidate() || self.chosen.is_empty() {
+            let mut chosen = BTreeMap::new();
+            for (key, gateway) in self.effect.iter().flat_map(|effect| &effect.gateways) {
+                chosen.extend(self.choose(gateway).into_iter().map(|id| (id, key.clone())));
+            }
+            self.chosen = chosen;
+        }
     }
 
     /// Returns a NACK of a canary that no stable replica has too.
@@ -270,7 +291,7 @@ impl Attempt {
         let mut usable = Vec::from_iter(usable.cloned());
         usable.sort_by_cached_key(|id| {
             let hash = blake3::hash(format!("{} {id}", self.rollout.status.name).as_bytes());
-            (!self.chosen.contains(id), *hash.as_bytes())
+            (!self.chosen.contains_key(id), *hash.as_bytes())
         });
         let stages = self.rollout.strategy.stages_in(&self.zone, stage);
         usable.truncate(
@@ -286,7 +307,7 @@ impl Attempt {
         match self.replicas.get(id) {
             None => Some("is not connected"),
             Some(own) if !own.has_counters => Some("has no traffic counters"),
-            Some(own) if !own.rejections.is_empty() && !self.chosen.contains(id) => {
+            Some(own) if !own.rejections.is_empty() && !self.chosen.contains_key(id) => {
                 Some("rejects the stable version")
             }
             Some(_) => None,
@@ -295,7 +316,10 @@ impl Attempt {
 
     /// Returns why the counts of a canary may not be those of the candidate.
     fn why_incomplete(&self, id: &ProxyId) -> Option<&'static str> {
-        let replica = self.replicas.get(id).filter(|_| self.chosen.contains(id))?;
+        let replica = self
+            .replicas
+            .get(id)
+            .filter(|_| self.chosen.contains_key(id))?;
         if self
             .silence
             .get(id)
@@ -305,62 +329,6 @@ impl Attempt {
         }
         (replica.is_pending || !replica.rejections.is_empty())
             .then_some("has not acknowledged its configuration")
-    }
-
-    /// Passes the reports of one second to the gate.
-    pub(super) fn record_second(&mut self, reports: &CountsByProxy) {
-        let Some(effect) = &self.effect else { return };
-        self.silence.values_mut().for_each(|own| *own += 1);
-        self.silence
-            .extend(reports.keys().map(|id| (id.clone(), 0)));
-        let mut input = GateInput {
-            is_complete: !self.chosen.is_empty()
-                && self
-                    .chosen
-                    .iter()
-                    .all(|id| self.why_incomplete(id).is_none()),
-            ..GateInput::default()
-        };
-        for (key, gateway) in &effect.gateways {
-            let series = gateway
-                .proxies
-                .iter()
-                .filter_map(|id| reports.get(id))
-                .flatten();
-            let used = series.filter_map(|((_, route), _)| gateway.new_routes.get(route));
-            self.used_routes.extend(used.cloned());
-            let of_routes = (!gateway.routes.is_empty()).then_some(None);
-            for port in gateway.ports.iter().copied().map(Some).chain(of_routes) {
-                let counted = gateway.proxies.iter();
-                let counted = counted
-                    .filter(|id| self.why_unusable(id).is_none())
-                    .map(|id| {
-                        let mut counts = Counts::default();
-                        for ((own_port, route), own) in reports.get(id).into_iter().flatten() {
-                            if port.map_or_else(
-                                || gateway.routes.contains(route),
-                                |port| port == *own_port,
-                            ) {
-                                add_counts(&mut counts, own);
-                            }
-                        }
-                        ProxyCounts {
-                            proxy: id.to_string(),
-                            is_canary: self.chosen.contains(id),
-                            counts,
-                        }
-                    });
-                let scope = GateScope {
-                    gateway: key.clone(),
-                    port,
-                };
-                if port.is_none() == gateway.keeps_route {
-                    input.required.insert(scope.clone());
-                }
-                input.scopes.insert(scope, counted.collect());
-            }
-        }
-        self.gate.record(input);
     }
 
     /// Returns the status. `has_current_effect` is the condition of [`Self::start_stage`].
@@ -416,6 +384,9 @@ impl Attempt {
                 ))
             });
         status.unknown.extend(gaps);
+        if status.bake_seconds > 0 && (lacks_data || status.state == State::Passed) {
+            status.unknown.extend(self.unverified_parts());
+        }
         if let Some(omitted @ 1..) = status.unknown.len().checked_sub(MAX_UNKNOWN) {
             status.unknown.truncate(MAX_UNKNOWN);
             status.unknown.push(format!("and {omitted} more"));
@@ -425,19 +396,15 @@ impl Attempt {
 
     /// Keeps the requests of one gateway, route or canary from vouching for another.
     fn check_coverage(&self, status: &mut RolloutZoneStatus) {
-        for (key, gateway) in self.effect.iter().flat_map(|own| &own.gateways) {
-            if gateway.proxies.is_disjoint(&self.chosen) && status.bake_seconds > 0 {
+        for key in self.effect.iter().flat_map(|effect| effect.gateways.keys()) {
+            if !self.chosen.values().any(|served| served == key) && status.bake_seconds > 0 {
                 status.state = State::InsufficientTraffic;
                 status.message = format!("no replica of {key} can be a canary");
-            } else if !gateway.new_routes.is_subset(&self.used_routes) {
-                status
-                    .unknown
-                    .push(format!("a new route of {key} has had no request"));
             }
         }
         let silent = self
             .chosen
-            .iter()
+            .keys()
             .filter(|id| !self.silence.contains_key(id));
         status
             .unknown

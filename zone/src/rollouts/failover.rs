@@ -80,9 +80,7 @@ impl FailoverWatch {
 
     pub(super) fn record_second(&mut self, attempt: &Attempt, reports: &CountsByProxy) {
         let rollout = &attempt.rollout;
-        if rollout.status.expected.contains(&Signal::Failed) {
-            return;
-        }
+        let ceiling = attempt.gate.ceiling(Signal::Failed).unwrap_or(0.0);
         self.seconds += 1;
         let has_baseline = self.seconds + HEAD_START > rollout.strategy.baseline_seconds();
         let mut counted = self.count_by_route(attempt, reports);
@@ -102,6 +100,7 @@ impl FailoverWatch {
             history.judge(requests, failed);
             for target in reached {
                 if let Some(errors) = history.errors(&target.gateway, &target.zone)
+                    && errors.failed as f64 > ceiling * errors.requests as f64
                     && longest
                         .get(target)
                         .is_none_or(|other| other.seconds < errors.seconds)
@@ -125,8 +124,10 @@ impl FailoverWatch {
             if canaries.contains(proxy) {
                 continue;
             }
-            for ((_, route), counts) in report {
-                if self.targets.contains_key(route) {
+            for ((_, series), counts) in report {
+                if let Some(route) = series.route()
+                    && self.targets.contains_key(route)
+                {
                     self.histories.entry(route.clone()).or_default();
                     add_counts(counted.entry(route.clone()).or_default(), counts);
                 }

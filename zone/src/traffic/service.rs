@@ -69,7 +69,9 @@ impl ProxyTrafficService {
                 health.record_overload(&id);
             }
             if report.series.is_empty() {
-                self.counters.by_proxy.record(&id, &[]);
+                if is_recent(&report) {
+                    self.counters.by_proxy.record(&id, &report);
+                }
                 continue;
             }
             gateway = gateway_of(&self.admission.engine, &id).await.or(gateway);
@@ -82,7 +84,7 @@ impl ProxyTrafficService {
             served.replace_unserved(new);
             if let Some(current) = served.current().filter(|_| is_recent(&report)) {
                 health.record_requests(&id, current, &report.series);
-                self.counters.by_proxy.record(&id, &report.series);
+                self.counters.by_proxy.record(&id, &report);
             }
             let features = self.admission.snapshots.features(&id);
             // An Envoy can still write samples from a saved configuration after they were turned off.

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use http::HeaderValue;
-use torii_api_types::rollout::{RolloutParameters, Signal};
+use torii_api_types::rollout::{Expectation, RolloutParameters};
 
 /// `--rollout` and `--expect`.
 #[derive(Args, Debug)]
@@ -18,15 +18,16 @@ pub(crate) struct RolloutArgs {
     #[allow(clippy::option_option, reason = "clap's type for an optional value")]
     rollout: Option<Option<String>>,
 
-    /// With --rollout, ignore signals that the change is meant to raise: failed, refused, clientErrors,
-    /// redirects, slow or silent, separated by commas
+    /// With --rollout, allow signals that the change is meant to raise, up to a ceiling as in refused=20%:
+    /// failed, refused, noRoute, clientErrors, redirects, handshakes or unhealthy (50% by default), and
+    /// slow or silent (100%), separated by commas
     #[arg(
         long,
-        value_name = "SIGNAL",
+        value_name = "SIGNAL[=CEILING]",
         value_delimiter = ',',
         requires = "rollout"
     )]
-    expect: Vec<Signal>,
+    expect: Vec<Expectation>,
 }
 
 impl RolloutArgs {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use torii_api_types::rollout::Signal;
+use torii_api_types::rollout::Expectation;
 use torii_auth::{Identity, Principal};
 use torii_resource::{Mode, Outcome, ParsedResource, ResourceKey, Stamp, registry};
 use torii_rollout::{
@@ -37,7 +37,7 @@ pub(crate) struct RolloutRequest<'a> {
     /// The name to use if it needs a new rollout.
     pub(crate) name: String,
     pub(crate) strategy: Option<&'a str>,
-    pub(crate) expected: BTreeSet<Signal>,
+    pub(crate) expected: BTreeSet<Expectation>,
     pub(crate) owner: Option<&'a BatchOwner>,
 }
 

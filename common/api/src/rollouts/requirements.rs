@@ -127,7 +127,11 @@ impl<'a> Strategies<'a> {
         principal: &Principal,
     ) -> Result<(), Problem> {
         let status = &rollout.status;
-        if status.expected.contains(&Signal::Failed) {
+        if status
+            .expected
+            .iter()
+            .any(|expected| expected.signal == Signal::Failed)
+        {
             self.check_skip(
                 rollout,
                 principal,

@@ -83,7 +83,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
             div { dt { "Started" } dd { (time(rollout.created_at)) } }
             div { dt { "Attempt" } dd { (rollout.attempt) } }
             @if !rollout.expected.is_empty() {
-                div { dt { "Ignored signals" } dd.chips { @for signal in &rollout.expected { span.chip { (signal) } } } }
+                div { dt { "Expected signals" } dd.chips { @for signal in &rollout.expected { span.chip { (signal) } } } }
             }
             @if let Some(revision) = rollout.revision {
                 div { dt { "Stored in" } dd { a href=(links::revision(revision.0)) { "revision " (revision.0) } } }
@@ -272,6 +272,7 @@ fn zone_label(state: RolloutZoneState) -> StateLabel {
         RolloutZoneState::RolledBack => (Tone::Warn, "Rolled back"),
         RolloutZoneState::Passed => (Tone::Good, "Passed"),
         RolloutZoneState::Unaffected => (Tone::Neutral, "Unaffected"),
+        RolloutZoneState::Skipped => (Tone::Unknown, "Skipped"),
         RolloutZoneState::InsufficientTraffic => (Tone::Warn, "Insufficient traffic"),
         RolloutZoneState::Inconclusive => (Tone::Warn, "Inconclusive"),
         RolloutZoneState::Failed => (Tone::Bad, "Failed"),

@@ -7,7 +7,8 @@
 use torii_api_types::rollout::{FailoverErrors, RolloutZoneStatus};
 use torii_resource::ResourceKey;
 
-use super::{MIN_COUNT, alarm_share};
+use super::MIN_COUNT;
+use super::limits::alarm_share;
 
 /// How long errors must last to fail a rollout. No rollback tests their cause, so a burst must not suffice.
 const FAILURE_SECONDS: u64 = 10;

@@ -39,8 +39,27 @@ impl Ratio {
     }
 }
 
-type Ratios = [Ratio; Signal::ALL.len()];
-type Shares = [f64; Signal::ALL.len()];
+/// The signals of ordinary requests, in the order of their discriminants.
+pub(super) const REQUEST_SIGNALS: [Signal; 7] = [
+    Signal::Failed,
+    Signal::Refused,
+    Signal::NoRoute,
+    Signal::ClientErrors,
+    Signal::Redirects,
+    Signal::Slow,
+    Signal::Silent,
+];
+
+type Ratios = [Ratio; REQUEST_SIGNALS.len()];
+type Shares = [f64; REQUEST_SIGNALS.len()];
+
+/// Returns a signal's index in [`Ratios`]. Some are the failures of a scope that has no other signal.
+const fn position(signal: Signal) -> usize {
+    match signal {
+        Signal::Handshakes | Signal::Unhealthy | Signal::Lost => Signal::Failed as usize,
+        _ => signal as usize,
+    }
+}
 
 /// What is normal for a scope.
 #[derive(Clone, Debug, Default)]
@@ -126,14 +145,12 @@ impl Baseline {
             total,
             normal: 0.0,
         };
-        Signal::ALL.map(|signal| match signal {
-            Signal::Failed => of(&[outcomes.errors()]),
-            Signal::Refused => of(&[
-                outcomes.no_route,
-                outcomes.denied,
-                outcomes.rate_limited,
-                outcomes.rejected,
-            ]),
+        REQUEST_SIGNALS.map(|signal| match signal {
+            Signal::Failed | Signal::Handshakes | Signal::Unhealthy | Signal::Lost => {
+                of(&[outcomes.errors()])
+            }
+            Signal::NoRoute => of(&[outcomes.no_route]),
+            Signal::Refused => of(&[outcomes.denied, outcomes.rate_limited, outcomes.rejected]),
             Signal::ClientErrors => of(&[outcomes.client_error]),
             Signal::Redirects => of(&[outcomes.redirect]),
             Signal::Slow => {
@@ -176,6 +193,10 @@ struct Second {
 #[derive(Clone, Debug, Default)]
 pub(super) struct ScopeHistory {
     pub(super) baseline: Baseline,
+    /// All requests on the stable version since the baseline began.
+    stable: Ratios,
+    /// The requests on the candidate that succeeded or were redirected.
+    pub(super) successes: u64,
     /// The newest first.
     seconds: VecDeque<Second>,
 }
@@ -184,8 +205,33 @@ impl ScopeHistory {
     pub(super) fn new(baseline: Baseline) -> Self {
         Self {
             baseline,
-            seconds: VecDeque::new(),
+            ..Self::default()
         }
+    }
+
+    /// Adds requests that the stable version has served.
+    pub(super) fn add_stable(&mut self, counts: &Counts) {
+        for (sum, ratio) in self
+            .stable
+            .iter_mut()
+            .zip(self.baseline.ratios(counts, None))
+        {
+            sum.count += ratio.count;
+            sum.total += ratio.total;
+        }
+    }
+
+    /// Adds the successes among requests that the candidate has served.
+    pub(super) fn add_successes(&mut self, counts: &Counts) {
+        let outcomes = OutcomeCounts::from(counts);
+        self.successes = self
+            .successes
+            .saturating_add(outcomes.success)
+            .saturating_add(outcomes.redirect);
+    }
+
+    pub(super) const fn stable(&self, signal: Signal) -> Ratio {
+        self.stable[position(signal)]
     }
 
     /// Adds a second. Unless it `is_complete`, missing requests are no signal.
@@ -217,11 +263,11 @@ impl ScopeHistory {
     }
 
     pub(super) fn canary(&self, signal: Signal, ages: Range<u64>) -> Ratio {
-        self.between(ages, |second| second.canary[signal as usize])
+        self.between(ages, |second| second.canary[position(signal)])
     }
 
     pub(super) fn control(&self, signal: Signal, ages: Range<u64>) -> Ratio {
-        self.between(ages, |second| second.control[signal as usize])
+        self.between(ages, |second| second.control[position(signal)])
     }
 
     fn between(&self, ages: Range<u64>, read: impl Fn(&Second) -> Ratio) -> Ratio {

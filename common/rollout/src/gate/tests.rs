@@ -1,3 +1,4 @@
+use torii_api_types::rollout::RolloutZoneStatus;
 use torii_api_types::traffic::count_request;
 use torii_resource::ResourceKey;
 use torii_status_proto::traffic::v1::Outcome;
@@ -30,6 +31,7 @@ fn input(canary: Counts, control: Option<Counts>) -> GateInput {
     let scope = GateScope {
         gateway: ResourceKey::new("Gateway", "", "edge.default"),
         port: Some(443),
+        part: None,
     };
     let proxies = [(true, Some(canary)), (false, control)].into_iter();
     let proxies = proxies.filter_map(|(is_canary, counts)| {
@@ -49,11 +51,14 @@ fn input(canary: Counts, control: Option<Counts>) -> GateInput {
 /// Runs a stage to its end. `traffic` gets the second of the stage, which is negative in the baseline, and
 /// whether the canary served the candidate `lag` seconds earlier.
 fn run(
-    expected: &[Signal],
+    expected: &[&str],
     lag: usize,
     traffic: impl Fn(i64, bool) -> GateInput,
 ) -> (RolloutZoneStatus, i64) {
-    let mut gate = HealthGate::new(60, &expected.iter().copied().collect());
+    let mut gate = HealthGate::new(
+        60,
+        &expected.iter().map(|text| text.parse().unwrap()).collect(),
+    );
     let mut served = VecDeque::from(vec![false; lag]);
     let end = (-60..5_000).find(|second| {
         assert_eq!(gate.has_baseline(), *second >= 0);
@@ -88,7 +93,8 @@ fn healthy_stage_passes_after_bake_time() {
 fn each_signal_fails_change_unless_it_is_expected() {
     for (signal, bad) in [
         (Signal::Failed, failing(5)),
-        (Signal::Refused, with(100, Outcome::NoRoute, 1)),
+        (Signal::Refused, with(20, Outcome::Denied, 1)),
+        (Signal::NoRoute, with(20, Outcome::NoRoute, 1)),
         (Signal::ClientErrors, with(20, Outcome::ClientError, 20)),
         (Signal::Redirects, with(20, Outcome::Redirect, 1)),
         (Signal::Slow, with(100, Outcome::Success, 200)),
@@ -99,7 +105,13 @@ fn each_signal_fails_change_unless_it_is_expected() {
             let alarms = Vec::from_iter(status.alarms.iter().map(|own| own.signal));
             assert_eq!((status.state, alarms), (State::Failed, vec![signal; 3]));
         }
-        assert_eq!(run(&[signal], 1, broken_by(bad)).0.alarms, [], "{signal}");
+        assert_eq!(
+            run(&[signal.to_string().as_str()], 1, broken_by(bad))
+                .0
+                .alarms,
+            [],
+            "{signal}"
+        );
     }
 }
 
@@ -160,10 +172,7 @@ fn burst_in_baseline_hides_no_fault() {
 #[test]
 fn missing_data_neither_passes_nor_fails() {
     let (idle, _) = run(&[], 1, |_, _| input(Counts::default(), None));
-    assert_eq!(
-        (idle.state, idle.detectable),
-        (State::InsufficientTraffic, None)
-    );
+    assert_eq!((idle.state, idle.detectable), (State::Skipped, None));
     let (unreported, _) = run(&[], 1, |second, _| GateInput {
         is_complete: second < 10,
         ..broken_by(Counts::default())(second, second >= 10)
@@ -240,4 +249,96 @@ fn recurring_errors_of_control_end_stage_as_inconclusive() {
         (State::Inconclusive, 0)
     );
     assert!(seconds < 720, "{seconds}");
+}
+
+#[test]
+fn expected_signal_fails_change_above_its_ceiling() {
+    for (expected, count, outcome, state) in [
+        ("refused", 100, Outcome::Denied, State::Failed),
+        ("refused", 20, Outcome::NoRoute, State::Failed),
+        ("refused=20%", 30, Outcome::Denied, State::Failed),
+        ("refused=20%", 20, Outcome::Denied, State::Passed),
+        (
+            "refused=99%",
+            99,
+            Outcome::Denied,
+            State::InsufficientTraffic,
+        ),
+        ("refused=100%", 100, Outcome::Denied, State::Passed),
+    ] {
+        let (status, _) = run(&[expected], 1, broken_by(with(count, outcome, 1)));
+        assert_eq!(status.state, state, "{expected} {count}");
+    }
+}
+
+/// A healthy port of a single replica, with a part that has one request in 17 s.
+fn with_rare_part(
+    part: ScopePart,
+    stable: Outcome,
+    candidate: Outcome,
+) -> impl Fn(i64, bool) -> GateInput {
+    move |second, is_served| {
+        let mut all = input(failing(0), None);
+        if second % 17 == 0 {
+            let mut counts = Counts::default();
+            count_request(
+                &mut counts,
+                if is_served { candidate } else { stable },
+                None,
+            );
+            let (mut scope, proxies) = input(counts, None).scopes.pop_first().unwrap();
+            scope.part = Some(part.clone());
+            all.scopes.insert(scope, proxies);
+        }
+        all
+    }
+}
+
+#[test]
+fn rare_part_fails_change_only_if_it_worked_before() {
+    let name = || "shop.test".to_owned();
+    for (part, outcome, signal) in [
+        (
+            ScopePart::Hostname(name()),
+            Outcome::ClientError,
+            Signal::ClientErrors,
+        ),
+        (
+            ScopePart::Handshakes(name()),
+            Outcome::Failed,
+            Signal::Handshakes,
+        ),
+        (
+            ScopePart::HealthEndpoint(name()),
+            Outcome::Failed,
+            Signal::Unhealthy,
+        ),
+    ] {
+        let (same, _) = run(&[], 1, with_rare_part(part.clone(), outcome, outcome));
+        assert_eq!((same.state, same.alarms.len()), (State::Passed, 0));
+        let (broken, _) = run(
+            &[],
+            1,
+            with_rare_part(part.clone(), Outcome::Success, outcome),
+        );
+        assert_eq!(broken.state, State::Failed, "{broken:?}");
+        assert_eq!(broken.alarms[0].signal, signal);
+        assert_eq!(broken.alarms[0].scope.part, Some(part));
+    }
+}
+
+#[test]
+fn drain_during_stage_is_no_alarm_and_no_evidence() {
+    let mut gate = HealthGate::new(60, &BTreeSet::new());
+    for _ in 0..60 {
+        gate.record(input(failing(0), None));
+    }
+    gate.start_stage(GOAL);
+    gate.set_drained(true);
+    for _ in 0..100 {
+        gate.record(input(Counts::default(), None));
+        assert_eq!(gate.state(), State::Skipped);
+    }
+    gate.start_stage(StageGoal::default());
+    assert_eq!(gate.state(), State::Skipped);
 }

@@ -59,6 +59,7 @@ fn missing_evidence_pauses_and_is_named_after_promote() {
         State::Unknown,
         State::Inconclusive,
         State::InsufficientTraffic,
+        State::Skipped,
         State::Unsupported,
     ] {
         let (rollout, states) = (
@@ -72,6 +73,16 @@ fn missing_evidence_pauses_and_is_named_after_promote() {
     }
     let mistyped = &mut started(json!({"stages": [{"zones": ["eats"]}]}));
     assert_eq!(step(mistyped, [State::Waiting; 2]).0, Phase::Paused);
+}
+
+#[test]
+fn skipped_zone_is_listed_and_does_not_hold_up_stage() {
+    let rollout = &mut started(json!({"stages": [{}]}));
+    assert_eq!(
+        step(rollout, [State::Passed, State::Skipped]).0,
+        Phase::Completed
+    );
+    assert_eq!(rollout.status.unverified, ["zone west: cause"]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use torii_store::{Batch, ResourceChange};
 use torii_translate::last_known_good::is_external;
 
 use super::effects::Comparison;
+use super::parts::{ChangedParts, routes_by_resource};
 
 /// What a candidate changes in a zone.
 #[derive(Clone, Debug, Default)]
@@ -35,8 +36,7 @@ pub(crate) struct AffectedGateway {
     pub(crate) routes: BTreeSet<ResourceKey>,
     /// Whether both versions have one of those.
     pub(crate) keeps_route: bool,
-    /// Those that only the candidate has.
-    pub(crate) new_routes: BTreeSet<ResourceKey>,
+    pub(crate) parts: ChangedParts,
 }
 
 impl CandidateEffect {
@@ -80,12 +80,10 @@ impl CandidateEffect {
 
 impl AffectedGateway {
     fn add(&mut self, versions: [&ir::Gateway; 2]) {
+        self.parts.add(versions);
         let [before, after] = versions.map(routes_by_resource);
         for key in changed_keys(&before, &after) {
             self.routes.insert(original_key(&key.key()));
-            if !before.contains_key(key) {
-                self.new_routes.insert(original_key(&key.key()));
-            }
             self.keeps_route |= before.contains_key(key) && after.contains_key(key);
         }
         // Any port may use a changed cluster, certificate or setting.
@@ -146,14 +144,6 @@ fn changed_keys<'a, K: Ord, V: PartialEq>(
 ) -> impl Iterator<Item = &'a K> {
     let keys = before.keys().chain(after.keys());
     keys.filter(|key| before.get(key) != after.get(key))
-}
-
-fn routes_by_resource(gateway: &ir::Gateway) -> BTreeMap<&ir::ResourceRef, Vec<&ir::Route>> {
-    let mut routes = BTreeMap::<_, Vec<_>>::new();
-    for route in gateway.routes() {
-        routes.entry(&route.id.resource).or_default().push(route);
-    }
-    routes
 }
 
 type ListenerWithTables<'a> = (&'a ir::Listener, Vec<&'a ir::RouteTable>);

@@ -1,8 +1,10 @@
 use serde_json::{Value, json};
 use torii_api_types::status::{ProblemCode, ReportedProblem};
+use torii_status_proto::traffic::v1::Counts;
 
 use super::*;
 use crate::testing::id;
+use crate::traffic::SeriesKey;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -36,13 +38,18 @@ fn healthy(proxy: &ProxyId) -> Option<Replica> {
     })
 }
 
-/// Lets 15 seconds pass with successful requests, and returns the status.
-fn run(attempt: &mut Attempt, is_zone_free: bool) -> RolloutZoneStatus {
+fn successes(route: &str) -> BTreeMap<(u32, SeriesKey), Counts> {
     let counts = Counts {
         outcomes: vec![100],
         ..Counts::default()
     };
-    let series = BTreeMap::from([((80, ResourceKey::new("", "", "")), counts)]);
+    let key = SeriesKey::Route(ResourceKey::new("", "", ""), route.to_owned());
+    BTreeMap::from([((80, key), counts)])
+}
+
+/// Lets 15 seconds pass with successful requests, and returns the status.
+fn run(attempt: &mut Attempt, is_zone_free: bool) -> RolloutZoneStatus {
+    let series = successes("");
     for _ in 0..15 {
         attempt.record_second(&NAMES.map(|name| (id(name), series.clone())).into());
         attempt.start_stage(is_zone_free);
@@ -52,7 +59,7 @@ fn run(attempt: &mut Attempt, is_zone_free: bool) -> RolloutZoneStatus {
 }
 
 #[test]
-fn canaries_grow_with_stages_and_are_replaced() {
+fn canaries_grow_with_stages() {
     let stages = json!([{"zones": ["west"]}, {"bake": "5s"}, {"replicas": "75%"}]);
     let attempt = &mut attempt(&stages);
     assert_eq!(run(attempt, true).state, State::Waiting);
@@ -60,28 +67,68 @@ fn canaries_grow_with_stages_and_are_replaced() {
     attempt.rollout.status.stage = 1;
     assert_eq!(run(attempt, true).state, State::Passed);
     let first = attempt.canaries();
-    attempt.update_replicas(|own| healthy(own).filter(|_| !first.contains(own)));
-    attempt.update_replicas(healthy);
-    let second = attempt.canaries();
-    assert!(second.len() == 1 && second != first, "{second:?}");
+    assert_eq!(first.len(), 1);
     attempt.rollout.status.stage = 2;
     assert_eq!(attempt.status(false).state, State::Waiting);
     assert_eq!(run(attempt, true).canaries.len(), 3);
-    assert!(attempt.canaries().is_superset(&second));
+    assert!(attempt.canaries().is_superset(&first));
 }
 
 #[test]
-fn candidate_that_stops_its_canaries_is_withdrawn() {
+fn lost_canary_is_retried_once_and_never_replaced() {
     let attempt = &mut attempt(&json!([{}]));
     run(attempt, true);
-    for _ in 0..5 {
-        let canaries = attempt.canaries();
-        attempt.update_replicas(|own| healthy(own).filter(|_| !canaries.contains(own)));
+    let first = attempt.canaries();
+    let without_canary = |id: &ProxyId| {
+        if first.contains(id) {
+            None
+        } else {
+            healthy(id)
+        }
+    };
+    for _ in 0..30 {
+        attempt.update_replicas(without_canary);
+        attempt.record_second(&BTreeMap::new());
+        assert!(attempt.canaries().is_empty());
     }
-    let status = run(attempt, true);
-    assert_eq!(
-        (status.state, status.canaries.len()),
-        (State::Inconclusive, 0)
+    assert_eq!(run(attempt, true).state, State::Baking);
+    assert_eq!(attempt.canaries(), first);
+    attempt.update_replicas(without_canary);
+    assert_eq!(attempt.status(true).state, State::Failed);
+    assert!(attempt.canaries().is_empty());
+}
+
+#[test]
+fn inserted_rule_is_not_verified_by_requests_of_rule_that_it_shifts() {
+    let attempt = &mut attempt(&json!([{"bake": "5s"}]));
+    let rule = |rule: usize, path: &str| ScopePart::Rule {
+        route: ResourceKey::new("HTTPRoute", "", "shop.default"),
+        rule,
+        path: path.to_owned(),
+    };
+    for gateway in attempt.effect.as_mut().unwrap().gateways.values_mut() {
+        gateway.parts.stable_rules = [("0".to_owned(), rule(1, "/"))].into();
+        gateway.parts.candidate_rules = [
+            ("0".to_owned(), rule(0, "/checkout")),
+            ("1".to_owned(), rule(1, "/")),
+        ]
+        .into();
+    }
+    // The canary switches after five seconds, and its reports follow three seconds later.
+    for second in 0..20 {
+        let canaries = attempt.canaries();
+        let reports = NAMES.map(|name| {
+            let has_switched = second >= 8 && canaries.contains(&id(name));
+            (id(name), successes(if has_switched { "1" } else { "0" }))
+        });
+        attempt.record_second(&reports.into());
+        attempt.start_stage(true);
+        attempt.update_replicas(healthy);
+    }
+    let unknown = attempt.status(true).unknown;
+    assert!(
+        unknown.len() == 1 && unknown[0].contains("/checkout"),
+        "{unknown:?}"
     );
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use torii_api_types::explain::{Explanation, RequestOutcome, host_and_port};
 use torii_api_types::plan::PlanEffects;
-use torii_api_types::rollout::RolloutStatus;
+use torii_api_types::rollout::{RolloutStatus, ScopePart};
 use torii_api_types::status::{
     ProblemCategory, ProblemCode, PropagationStatus, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, ResourceStatus, Status,
@@ -250,8 +250,11 @@ impl ReportFilter {
             if !zone.detail.is_empty() {
                 HIDDEN.clone_into(&mut zone.detail);
             }
-            zone.signals.retain(|own| {
-                own.scope.port.is_none() || self.shows(&own.scope.gateway, &zone.zone)
+            zone.signals.retain(|evidence| match &evidence.scope.part {
+                Some(ScopePart::Rule { route, .. }) => self.shows(route, &zone.zone),
+                _ => {
+                    evidence.scope.port.is_none() || self.shows(&evidence.scope.gateway, &zone.zone)
+                }
             });
         }
     }

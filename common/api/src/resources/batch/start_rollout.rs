@@ -5,7 +5,7 @@ use axum::Extension;
 use axum::response::Response;
 use http::StatusCode;
 use torii_api_types::parameters::OwnerParameters;
-use torii_api_types::rollout::{RolloutParameters, StartedRollout};
+use torii_api_types::rollout::{InvalidExpectation, RolloutParameters, StartedRollout};
 use torii_resource::Outcome;
 use torii_rollout::{Record as _, Rollout, Staging};
 use torii_runtime::clock;
@@ -109,12 +109,14 @@ fn parameters<'a>(
     let expected = parameter("expect")
         .into_iter()
         .flat_map(|all| all.split(','));
-    let expected: Result<_, String> = expected.map(|name| name.trim().parse()).collect();
+    let expected: Result<_, InvalidExpectation> =
+        expected.map(|name| name.trim().parse()).collect();
     Ok(RolloutRequest {
         // Every team sees the name on the proxies, so it says nothing about the change.
         name: format!("r-{:08x}", uuid::Uuid::new_v4().as_fields().0),
         strategy: parameter("strategy"),
-        expected: expected.map_err(|reason| Problem::invalid_field(TITLE, "expect", reason))?,
+        expected: expected
+            .map_err(|error| Problem::invalid_field(TITLE, "expect", error.to_string()))?,
         owner: batch.owner.as_ref(),
     })
 }
