@@ -2,6 +2,7 @@
 
 mod failover;
 mod signal;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -325,23 +326,4 @@ pub struct SignalEvidence {
     /// The highest share that is allowed, if the signal is expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceiling: Option<Share>,
-}
-
-impl fmt::Display for SignalEvidence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "the signal `{}` was {} of {} requests in {} s on {} (baseline {}",
-            self.signal,
-            self.candidate,
-            self.requests,
-            self.window_seconds,
-            self.scope,
-            self.baseline
-        )?;
-        match self.control {
-            Some(control) => write!(f, ", control {control})"),
-            None => f.write_str(", no control)"),
-        }
-    }
 }

@@ -98,7 +98,10 @@ impl HealthGate {
             ),
             Mode::Inconclusive(cause) => cause.clone(),
             Mode::Failed(evidence) => {
-                format!("{evidence}, and it returned twice with the change")
+                let advice = evidence.advice();
+                format!(
+                    "{evidence}. That ended without the change, and returned twice with it. {advice}"
+                )
             }
             Mode::Serving(Some(_)) => {
                 "it serves the candidate again, to see whether the alarm repeats".to_owned()
