@@ -8,28 +8,6 @@
 #
 # `history` must show the failure, or else the run fails.
 
-D2:
-  summary: Neither a plan nor a rollout notices that the health endpoint fails.
-  symptoms:
-    - {checks: [failed-after-plan, failed-after-rollout], when: [client balancer, own removed-route]}
-  history:
-    steps: [enable health, apply, check, remove shop main, plan-and-apply]
-
-D5:
-  summary: A rollout completes although its restriction refuses everyone.
-  symptoms:
-    - {checks: [failed-after-rollout], when: [own lockout, got 401 | got 403]}
-  history:
-    steps: [protect shop admin nobody, roll-out everywhere, finish-rollout]
-
-D3:
-  summary: A rollout completes although a route or a hostname with few requests fails.
-  symptoms:
-    - {checks: [failed-after-rollout], when: [own *-backend | own lockout | own removed-route]}
-    - {checks: [failed-after-rollout], when: [client user-tls, bad-certificate]}
-  history:
-    steps: [set-backend shop checkout wrong, roll-out everywhere, finish-rollout]
-
 D7:
   summary: A backend that hangs or answers 503 never fails over.
   symptoms:

@@ -36,7 +36,7 @@ def test_case_14_cut_off_zone_rolls_back_alone(deployment, site, traffic):
         rollout.wait_in("east", "Failed", ask_zone=True)
         check_restart_keeps_stable_version(site, traffic, rollout, "Failed")
         assert rollout.status()["phase"] not in FINISHED
-    assert "`refused`" in rollout.wait_for("Failed", stage=0)["message"]
+    assert "`noRoute`" in rollout.wait_for("Failed", stage=0)["message"]
     assert list(traffic.first(404)) == [canary] and rollout.revisions(site.kind) == []
 
 

@@ -9,7 +9,7 @@ const ROUTE = "?kind=MeshGatewayRoute&mesh=default&name=staged";
 /** The two replicas in east, and the one in west. */
 const REPLICAS = [21, 31, 22].map((host) => `127.0.${NET}.${host}`);
 /** The demo sends its 404s to only one of the replicas, and Chromium takes enough CPU time to delay requests. */
-const NOISE = "refused,slow,silent";
+const NOISE = "noRoute=100%,slow,silent";
 const STAGES = [{ zones: ["east"], bake: "1h" }, { zones: ["west"], bake: "1h" }];
 
 const statuses = async (path) => (await Promise.all(REPLICAS.map((host) => get(host, 8080, path)))).sort().join(" ");
@@ -58,7 +58,7 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
       return /foo.example.com\/sale .* -> 301/.test(await card("Plan").innerText());
     });
     await inspect("edit-plan");
-    await page.getByLabel("Signals").fill(`redirects, ${NOISE}`);
+    await page.getByLabel("Signals").fill(`redirects=100%, ${NOISE}`);
     await page.getByLabel("Signals").press("Enter");
     await press("Apply as rollout");
     await seePhase("Progressing");

@@ -233,7 +233,7 @@ impl HealthGate {
     }
 
     /// Returns whether no share of a signal is an alarm.
-    pub fn ignores(&self, signal: Signal) -> bool {
+    fn ignores(&self, signal: Signal) -> bool {
         self.ceiling(signal) == Some(1.0)
             || self.was_drained && matches!(signal, Signal::Silent | Signal::Unhealthy)
     }

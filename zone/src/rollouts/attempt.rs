@@ -6,7 +6,7 @@ mod counts;
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::rollout::{
-    GateScope, RolloutZoneState as State, RolloutZoneStatus, ScopePart,
+    GateScope, RolloutZoneState as State, RolloutZoneStatus, ScopePart, Signal,
 };
 use torii_api_types::status::original_key;
 use torii_index::ProxyId;
@@ -179,6 +179,8 @@ impl Attempt {
                 let message = "the candidate causes an error in another resource";
                 self.fail(message.to_owned(), &error.to_string());
             }
+        } else if let Some((message, detail)) = self.broken_health() {
+            self.fail(message, &detail);
         } else if !is_started && !effect.gateways.is_empty() {
             let has_passed = self
                 .verdict
@@ -195,6 +197,30 @@ impl Attempt {
             // Only `promote` ends a stage that still misses a canary.
             self.chosen.retain(|id, _| self.replicas.contains_key(id));
         }
+    }
+
+    /// Returns the message and the detail for a health endpoint that the candidate is known to break.
+    fn broken_health(&self) -> Option<(String, String)> {
+        if self.gate.ceiling(Signal::Unhealthy) == Some(1.0) {
+            return None;
+        }
+        let broken = self
+            .gateways()
+            .find_map(|gateway| gateway.broken_health.first())?;
+        let advice = "If that is intended, pass `--expect unhealthy=100%`";
+        let is_staged = |key: &ResourceKey| {
+            let mut documents = self.rollout.documents.iter();
+            documents.any(|document| original_key(&document.key) == original_key(key))
+        };
+        // The author may not be allowed to read other resources.
+        Some(if broken.resources.iter().all(is_staged) {
+            (format!("{}. {advice}", broken.message), String::new())
+        } else {
+            (
+                format!("the candidate makes a health endpoint fail. {advice}"),
+                broken.message.clone(),
+            )
+        })
     }
 
     fn fail(&mut self, message: String, detail: &str) {

@@ -25,15 +25,14 @@ spec:
 }
 
 const BAD_ROUTE: &str = "\
-# This route is valid, but it no longer matches /, which then gets 404.
+# This route is valid, but it redirects each request to its own URL, so no page loads.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: web, namespace: shop}
 spec:
   parentRefs: [{name: edge}]
   rules:
-    - matches: [{path: {value: /web}}]
-      backendRefs: [{name: web, port: 80}]
+    - filters: [{type: RequestRedirect, requestRedirect: {statusCode: 302}}]
 ";
 
 /// Returns the path of the user's copy of the bad route.

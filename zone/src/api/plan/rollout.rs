@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api_types::plan::ClientEffect;
 use torii_api_types::status::{ProblemCategory, ReportedProblem, original_key};
 use torii_index::ProxyId;
 use torii_ir as ir;
@@ -13,6 +14,7 @@ use torii_store::{Batch, ResourceChange};
 use torii_translate::last_known_good::is_external;
 
 use super::effects::Comparison;
+use super::hostnames;
 use super::parts::{ChangedParts, routes_by_resource};
 
 /// What a candidate changes in a zone.
@@ -37,6 +39,8 @@ pub(crate) struct AffectedGateway {
     /// Whether both versions have one of those.
     pub(crate) keeps_route: bool,
     pub(crate) parts: ChangedParts,
+    /// The health endpoints that would send their clients away.
+    pub(crate) broken_health: Vec<ClientEffect>,
 }
 
 impl CandidateEffect {
@@ -81,6 +85,9 @@ impl CandidateEffect {
 impl AffectedGateway {
     fn add(&mut self, versions: [&ir::Gateway; 2]) {
         self.parts.add(versions);
+        let health = hostnames::changes(versions[0], versions[1]);
+        self.broken_health
+            .extend(health.into_iter().filter(|effect| effect.breaking));
         let [before, after] = versions.map(routes_by_resource);
         for key in changed_keys(&before, &after) {
             self.routes.insert(original_key(&key.key()));

@@ -1,4 +1,5 @@
 use serde_json::{Value, json};
+use torii_api_types::plan::ClientEffect;
 use torii_api_types::status::{ProblemCode, ReportedProblem};
 use torii_status_proto::traffic::v1::Counts;
 
@@ -258,4 +259,20 @@ fn lost_canary_is_named_until_it_reconnects() {
     );
     attempt.update_replicas(healthy);
     assert!(attempt.status(true).unknown.is_empty());
+}
+
+#[test]
+fn broken_health_endpoint_fails_candidate_before_it_is_served() {
+    let attempt = &mut attempt(&json!([{}]));
+    for gateway in attempt.effect.as_mut().unwrap().gateways.values_mut() {
+        gateway.broken_health.push(ClientEffect {
+            zone: "east".to_owned(),
+            message: "shop.test would be unhealthy".to_owned(),
+            breaking: true,
+            resources: vec![ResourceKey::new("HTTPRoute", "", "web.other")],
+        });
+    }
+    let status = run(attempt, true);
+    assert_eq!((status.state, attempt.started_stage), (State::Failed, None));
+    assert!(status.detail.contains("shop.test") && !status.message.contains("shop.test"));
 }
