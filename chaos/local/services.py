@@ -30,6 +30,8 @@ SERVICES = {
     "rpc": ("grpc", 5008),
     "login": ("http", 4180),
 }
+# What proxies request from the backends that can fail over.
+CHECK_PATH = "/.well-known/torii/check"
 PAGE = json.dumps(list(range(5000))).encode()
 
 
@@ -101,7 +103,8 @@ class Server(http.server.ThreadingHTTPServer):
         headers = {name.lower(): value for name, value in request.headers.items()}
         # `request.path` has its leading slashes merged.
         echo = {"path": request.requestline.split()[1], "method": request.command, "headers": headers, "size": size, "port": self.server_port}
-        self.requests.append(echo)
+        if request.path != CHECK_PATH:
+            self.requests.append(echo)
         match request.path.split("/")[-1]:
             case "unavailable":
                 return 503, {}, b"the backend's own"

@@ -12,6 +12,7 @@ import threading
 from aiohttp import web
 
 from chaos.local.deployment import DIR, Process
+from chaos.local.services import CHECK_PATH
 from chaos.product import credentials
 from chaos.product.model import TEAMS, ZONES, plain_services
 
@@ -65,6 +66,9 @@ class Applications:
         endpoint = name, _ = ENDPOINTS[transport.get_extra_info("sockname")[0]]
         if name.endswith("-authz"):
             return web.Response(status=200 if request.headers.get("cookie") == credentials.SESSION_COOKIE else 403)
+        # Checks must not use up the failures that are meant for clients.
+        if request.path == CHECK_PATH and self.modes.get(endpoint, "").startswith(("five-", "mostly-")):
+            return web.Response(status=404)
         mode = "404" if name.endswith("-wrong") else self.next_mode(endpoint)
         while mode == "hang" and endpoint in self.modes and not transport.is_closing():
             await asyncio.sleep(0.5)

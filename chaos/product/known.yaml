@@ -7,11 +7,3 @@
 # too general to count as finding the bug.
 #
 # `history` must show the failure, or else the run fails.
-
-D7:
-  summary: A backend that hangs or answers 503 never fails over.
-  symptoms:
-    - {checks: [never-served], when: [failing over, break-backend * hang | break-backend * 503]}
-  history:
-    options: [separate-parts]
-    steps: [enable failover, apply, check, break-backend shop admin east 503]

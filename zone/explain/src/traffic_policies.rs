@@ -125,6 +125,7 @@ fn describe_health_check(check: &ir::HealthCheck) -> String {
     let request = match &probe.request {
         ProbeRequest::Tcp { .. } => "TCP".to_owned(),
         ProbeRequest::Http { path, .. } => format!("GET {path}"),
+        ProbeRequest::Response { .. } => ProbeRequest::RESPONSE_PATH.to_owned(),
         ProbeRequest::Grpc { .. } => "gRPC".to_owned(),
     };
     format!(

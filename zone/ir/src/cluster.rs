@@ -7,8 +7,8 @@ use serde::Serialize;
 use torii_core::CompactMap;
 
 use crate::{
-    Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretName, SecretString, Source, Timeouts,
-    is_default,
+    Certificate, CircuitBreaker, Endpoint, HealthCheck, Probe, SecretName, SecretString, Source,
+    Timeouts, is_default,
 };
 
 /// A destination and the settings of connections to it.
@@ -46,6 +46,21 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Returns whether the failover ports of other zones may serve its traffic.
+    pub const fn can_fail_over(&self) -> bool {
+        match &self.upstream {
+            Upstream::Service { failover_tls, .. } | Upstream::External { failover_tls, .. } => {
+                failover_tls.is_some()
+            }
+            Upstream::Mesh { .. } => false,
+        }
+    }
+
+    /// Returns its active health check.
+    pub fn probe(&self) -> Option<&Probe> {
+        self.health_check.as_ref()?.probe.as_ref()
+    }
+
     /// Returns the endpoints that are verified against the trust store of the proxy's host.
     pub fn system_verified_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
         let endpoints = match &self.upstream {

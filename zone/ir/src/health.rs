@@ -61,7 +61,7 @@ pub struct OutlierDetection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Detection {
-    /// This many consecutive connection failures or request timeouts. Of the responses, only a
+    /// This many consecutive connection failures. Of the responses, only a
     /// sidecar's report that it could not connect to its application counts.
     ConnectionFailures(u32),
     /// The findings of any of these detectors.
@@ -190,6 +190,11 @@ pub enum ProbeRequest {
         /// Each from 100 to 599. If empty, 200 is expected.
         expected_statuses: Vec<u32>,
     },
+    /// Requests [`Self::RESPONSE_PATH`], and accepts any status but 502, 503 and 504.
+    Response {
+        /// The Host header.
+        host: String,
+    },
     /// Calls `grpc.health.v1.Health/Check`. The cluster uses HTTP/2.
     Grpc {
         /// The service to ask about. If empty, the server as a whole.
@@ -197,4 +202,9 @@ pub enum ProbeRequest {
         /// If empty, the name of the cluster is sent.
         authority: String,
     },
+}
+
+impl ProbeRequest {
+    /// A path that applications do not have, so that the answer is cheap and has no effect.
+    pub const RESPONSE_PATH: &str = "/.well-known/torii/check";
 }

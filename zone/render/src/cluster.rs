@@ -206,6 +206,9 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
         alt_stat_name: stats_name.unwrap_or_default(),
         ..Cluster::default()
     };
+    if cluster.can_fail_over() {
+        message.upstream_connection_options = Some(failover_keepalive());
+    }
     circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
     if cluster.weighs_localities {
         load_balancer::weigh_localities(&mut message);
@@ -253,18 +256,27 @@ pub fn tcp_keepalive() -> UpstreamConnectionOptions {
     }
 }
 
+/// Closes an idle connection 9 s after its peer was lost, so that the clients of its streams reconnect.
+/// HTTP/2 pings would not do: gRPC servers close a connection that sends them this often.
+fn failover_keepalive() -> UpstreamConnectionOptions {
+    UpstreamConnectionOptions {
+        tcp_keepalive: Some(TcpKeepalive {
+            keepalive_time: wire::uint32(4),
+            keepalive_interval: wire::uint32(1),
+            keepalive_probes: wire::uint32(5),
+        }),
+        ..UpstreamConnectionOptions::default()
+    }
+}
+
 /// Returns the upstream HTTP options, or `None` if the protocol is not HTTP-based
 /// (gateway-xds §4.5).
 fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
     let timeouts = &cluster.timeouts;
     // Cross-zone traffic requires mTLS. The endpoints are not considered, because a change to the
     // cluster closes its connections.
-    let may_cross_zones = match &cluster.upstream {
-        Upstream::Mesh { tls, .. } => tls.is_some(),
-        Upstream::Service { failover_tls, .. } | Upstream::External { failover_tls, .. } => {
-            failover_tls.is_some()
-        }
-    };
+    let may_cross_zones =
+        cluster.can_fail_over() || matches!(cluster.upstream, Upstream::Mesh { tls: Some(_), .. });
     let config = match cluster.protocol {
         Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {

@@ -230,6 +230,26 @@ fn listed_zones_follow_local_endpoints_while_they_are_ready() {
 }
 
 #[test]
+fn tcp_backend_is_checked_unless_policy_disables_that() {
+    let mut zone = Zone::new();
+    zone.change(false, &route("app", "app", ""));
+    zone.put(&gateway("{name: tcp, port: 8080, protocol: TCP}"));
+    let spec = "parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}]}]";
+    zone.put(&global("TCPRoute", "stream", spec));
+    let checked = |gateway: ir::Gateway| {
+        gateway
+            .clusters
+            .values()
+            .filter(|cluster| cluster.probe().is_some())
+            .count()
+    };
+    // The cluster of the route, and the one behind the failover port.
+    assert_eq!(checked(zone.ir()), 2);
+    zone.put("type: MeshHealthCheck\nmesh: default\nname: unchecked\nspec: {targetRef: {kind: Mesh}, to: [{targetRef: {kind: Mesh}, default: {tcp: {disabled: true}}}]}");
+    assert_eq!(checked(zone.ir()), 0);
+}
+
+#[test]
 fn drained_zone_gets_nothing() {
     let mut zone = Zone::new();
     let drain = ZoneDrain {

@@ -58,7 +58,8 @@ fn outlier_detection(outliers: &ir::OutlierDetection) -> OutlierDetection {
     }
 }
 
-/// Ejects endpoints after `count` consecutive connection failures or request timeouts.
+/// Ejects endpoints after `count` consecutive connection failures. A hang is not found, because each
+/// successful connection resets the count.
 fn on_connection_failures(count: u32) -> OutlierDetection {
     OutlierDetection {
         split_external_local_origin_errors: true,

@@ -6,11 +6,14 @@ use torii_proto::envoy::config::cluster::v3::cluster::CommonLbConfig;
 use torii_proto::envoy::config::cluster::v3::cluster::common_lb_config::{
     LocalityConfigSpecifier, ZoneAwareLbConfig,
 };
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::health_check::payload::Payload as Content;
 use torii_proto::envoy::config::core::v3::health_check::{
     GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck,
 };
-use torii_proto::envoy::config::core::v3::{HealthCheck as Check, TypedExtensionConfig};
+use torii_proto::envoy::config::core::v3::{
+    HealthCheck as Check, RequestMethod, TypedExtensionConfig,
+};
 use torii_proto::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::v3::{CodecClientType, Int64Range};
@@ -27,6 +30,12 @@ pub fn apply(check: &ir::HealthCheck, protocol: Protocol, cluster: &mut Cluster)
     cluster
         .health_checks
         .extend(probe.map(|probe| build_check(probe, protocol)));
+    // An application can answer an unknown path and fail all others, so that must not end an ejection.
+    if probe.is_some_and(|probe| matches!(probe.request, ProbeRequest::Response { .. }))
+        && let Some(detection) = &mut cluster.outlier_detection
+    {
+        detection.successful_active_health_check_uneject_host = Some(BoolValue { value: false });
+    }
     // Otherwise Envoy keeps a removed endpoint for as long as it passes the check, and sends
     // requests to whichever workload reuses its address.
     cluster.ignore_health_on_host_removal = true;
@@ -97,6 +106,9 @@ fn checker(request: &ProbeRequest, protocol: Protocol) -> HealthChecker {
             codec_client_type: codec as i32,
             ..HttpHealthCheck::default()
         }),
+        ProbeRequest::Response { host } => {
+            HealthChecker::HttpHealthCheck(response_check(host, codec))
+        }
         ProbeRequest::Grpc { service, authority } => {
             HealthChecker::GrpcHealthCheck(GrpcHealthCheck {
                 service_name: service.clone(),
@@ -105,6 +117,29 @@ fn checker(request: &ProbeRequest, protocol: Protocol) -> HealthChecker {
             })
         }
     }
+}
+
+fn response_check(host: &str, codec: CodecClientType) -> HttpHealthCheck {
+    let range = |start, end| Int64Range { start, end };
+    let mut check = HttpHealthCheck {
+        host: host.to_owned(),
+        path: ProbeRequest::RESPONSE_PATH.to_owned(),
+        expected_statuses: vec![range(200, 502), range(505, 600)],
+        // Otherwise one such response would make the endpoint unhealthy.
+        retriable_statuses: vec![range(502, 505)],
+        codec_client_type: codec as i32,
+        ..HttpHealthCheck::default()
+    };
+    // Some gRPC servers answer only gRPC requests. Other servers treat this like any unknown path.
+    if codec == CodecClientType::Http2 {
+        let set = HeaderAppendAction::OverwriteIfExistsOrAdd;
+        check.method = RequestMethod::Post as i32;
+        check.request_headers_to_add = vec![
+            header::option("content-type", "application/grpc", set),
+            header::option("te", "trailers", set),
+        ];
+    }
+    check
 }
 
 /// Builds a file sink, which replaces the deprecated `event_log_path` field (gateway-xds §11.1).

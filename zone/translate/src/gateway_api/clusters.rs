@@ -256,6 +256,11 @@ fn translate_service(
     let mut endpoints =
         (!is_external).then(|| service::endpoints(input, spec.name, service, &mut report));
     if let Some(cluster) = &mut cluster {
+        // Whether another zone is ready must not change the cluster, which would close its connections.
+        let has_failover = service.failover.is_some() || service.is_offered;
+        if has_failover && !is_external && failover::of(input.view).is_some() {
+            failover::add_default_check(used, cluster);
+        }
         let parts = (cluster, endpoints.as_mut());
         failover::add_zones(input, (used, service), spec.name, parts, &mut report);
     }

@@ -29,6 +29,14 @@ use crate::upstream::sni;
 const HOST_CHECK_INTERVAL: ir::Duration = ir::Duration::from_millis(1_000);
 /// Time between the checks of a host that is down. The retries of a request outlast it.
 const HOST_RECOVERY_INTERVAL: ir::Duration = ir::Duration::from_millis(100);
+/// Time between the checks of a Service's endpoint after a failure.
+const RECOVERY_INTERVAL: ir::Duration = ir::Duration::from_millis(500);
+/// Two timeouts and the intervals before them take less than 10 s.
+const RESPONSE_TIMEOUT: ir::Duration = ir::Duration::from_millis(3_000);
+/// Consecutive responses with 502, 503 or 504 that eject an endpoint.
+const GATEWAY_ERRORS: u32 = 5;
+/// By default, MySQL blocks a host after 100 connections in a row without a login (`max_connect_errors`).
+const MYSQL_PORT: u32 = 3306;
 /// The largest priority that Envoy accepts.
 const MAX_PRIORITY: u32 = 128;
 /// Two attempts in this zone, and two in each of the next two.
@@ -152,7 +160,7 @@ pub(super) fn add_zones(
     }
     let Some(endpoints) = endpoints else {
         add_to_host(cluster, remote, zones);
-        check_host(used, cluster);
+        add_default_check(used, cluster);
         return Some(());
     };
     // A pod that is shutting down serves only while nothing else can.
@@ -200,28 +208,80 @@ fn add_to_host(cluster: &mut ir::Cluster, remote: Vec<ir::Endpoint>, zones: &Ser
     }
 }
 
-/// Makes the proxy find out by itself whether an HTTP host works, because nothing reports its readiness.
-///
-/// The check replaces the default ejection. That outlasts a restart of the application, so requests
-/// would fail when the application of the next zone is restarted.
-fn check_host(used: &ServicePortUse, cluster: &mut ir::Cluster) {
-    if !used.is_host() || !matches!(used.usage, BackendUse::Http | BackendUse::Grpc) {
+/// Keeps a dead endpoint out until it passes a check (decision 057). The check and the detectors of a
+/// policy stay.
+pub(super) fn add_default_check(used: &ServicePortUse, cluster: &mut ir::Cluster) {
+    match used.usage {
+        BackendUse::Http | BackendUse::Grpc => check_responses(used, cluster),
+        BackendUse::Tcp | BackendUse::TlsPassthrough => check_connections(used, cluster),
+        BackendUse::Udp => {}
+    }
+}
+
+/// A policy without a TCP check turns this off, for servers that block a client that only connects.
+fn check_connections(used: &ServicePortUse, cluster: &mut ir::Cluster) {
+    if cluster.health_check.is_none() && used.port != MYSQL_PORT {
+        cluster.health_check.get_or_insert_default().probe = Some(ir::Probe {
+            unhealthy_interval: Some(RECOVERY_INTERVAL),
+            ..connection_probe()
+        });
+    }
+}
+
+/// Makes the proxy avoid the HTTP endpoints that hang or answer 502, 503 or 504.
+fn check_responses(used: &ServicePortUse, cluster: &mut ir::Cluster) {
+    if cluster.probe().is_some() {
         return;
     }
-    let check = cluster.health_check.get_or_insert_default();
-    if check.probe.is_some() {
-        return;
-    }
-    check.probe = Some(ir::Probe {
-        interval: HOST_CHECK_INTERVAL,
-        unhealthy_interval: Some(HOST_RECOVERY_INTERVAL),
-        unhealthy_threshold: 1,
+    let mut probe = ir::Probe {
+        // Servers reject the name of the cluster, which has underscores.
+        request: ir::ProbeRequest::Response {
+            host: checked_hostname(cluster).to_owned(),
+        },
+        timeout: RESPONSE_TIMEOUT,
+        unhealthy_interval: Some(RECOVERY_INTERVAL),
         ..connection_probe()
-    });
-    let detection = &mut cluster.circuit_breaker.outlier_detection.detection;
-    if matches!(detection, ir::Detection::ConnectionFailures(_)) {
-        *detection = ir::Detection::Detectors(ir::Detectors::default());
+    };
+    if used.is_host() {
+        // Nothing else reports that a host has stopped listening.
+        probe.interval = HOST_CHECK_INTERVAL;
+        probe.unhealthy_interval = Some(HOST_RECOVERY_INTERVAL);
+        probe.reuse_connection = Some(false);
     }
+    set_check(used, probe, cluster);
+}
+
+fn checked_hostname(cluster: &ir::Cluster) -> &str {
+    if let Upstream::External { endpoints, .. } = &cluster.upstream
+        && let Some(first) = endpoints.first()
+        && first.endpoint.has_hostname()
+    {
+        return ir::name::trim_trailing_dot(&first.endpoint.host);
+    }
+    "localhost"
+}
+
+/// Sets the check, and the ejections for the failures that it finds late or never.
+fn set_check(used: &ServicePortUse, probe: ir::Probe, cluster: &mut ir::Cluster) {
+    cluster.health_check.get_or_insert_default().probe = Some(probe);
+    let detection = &mut cluster.circuit_breaker.outlier_detection.detection;
+    if let ir::Detection::ConnectionFailures(count) = *detection {
+        *detection = ir::Detection::Detectors(ir::Detectors {
+            split_local_errors: true,
+            gateway_errors: Some(ir::Detector {
+                consecutive: Some(GATEWAY_ERRORS),
+            }),
+            // The ejection of a host would outlast its restart, and the next zone's may follow at once.
+            local_errors: (!used.is_host()).then_some(ir::Detector {
+                consecutive: Some(count),
+            }),
+            ..ir::Detectors::default()
+        });
+    }
+}
+
+const fn is_http(used: &ServicePortUse) -> bool {
+    matches!(used.usage, BackendUse::Http | BackendUse::Grpc)
 }
 
 /// Returns whether the only endpoints of a Service port are shutting down.
@@ -262,8 +322,8 @@ fn remote_endpoints(
 ///
 /// Without a healthy endpoint, Envoy closes a connection before its handshake, and the other zone
 /// retries a request that was not sent. If it tries a dead endpoint, the handshake may finish first. So
-/// panic mode is off, and endpoints are checked, unless their protocol is unknown: some databases block
-/// a client that only connects.
+/// panic mode is off, except with the default check of responses: a slow application can fail that in
+/// every zone, and the other zones then still send requests here.
 pub(super) fn offered_parts(
     (used, service): (&ServicePortUse, &ResolvedService),
     mut cluster: ir::Cluster,
@@ -272,11 +332,21 @@ pub(super) fn offered_parts(
     if is_terminating(service) {
         endpoints.endpoints.clear();
     }
-    cluster.circuit_breaker.panic_threshold = Some(0.0);
-    check_host(used, &mut cluster);
-    if matches!(used.usage, BackendUse::Http | BackendUse::Grpc) {
-        let check = cluster.health_check.get_or_insert_default();
-        check.probe.get_or_insert_with(connection_probe);
+    let needs_check = is_http(used) && cluster.probe().is_none();
+    if !needs_check || used.is_host() {
+        cluster.circuit_breaker.panic_threshold = Some(0.0);
+    }
+    if needs_check && used.is_host() {
+        // The other zones check the responses of a host through this port.
+        let probe = ir::Probe {
+            interval: HOST_CHECK_INTERVAL,
+            unhealthy_interval: Some(HOST_RECOVERY_INTERVAL),
+            unhealthy_threshold: 1,
+            ..connection_probe()
+        };
+        set_check(used, probe, &mut cluster);
+    } else {
+        add_default_check(used, &mut cluster);
     }
     let is_external = matches!(cluster.upstream, Upstream::External { .. });
     ClusterParts {

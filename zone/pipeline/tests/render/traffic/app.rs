@@ -61,7 +61,9 @@ impl App {
             } else {
                 0
             };
-            self.requests.lock().unwrap().push(head);
+            if !head.contains(torii_ir::ProbeRequest::RESPONSE_PATH) {
+                self.requests.lock().unwrap().push(head);
+            }
             let relayed = if self.relays_failure {
                 "x-torii-unsent: true\r\n"
             } else {

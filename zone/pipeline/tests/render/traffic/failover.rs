@@ -127,3 +127,21 @@ fn zone_keeps_requests_while_one_endpoint_works_and_verifies_zone_of_port() {
     assert_eq!(network.status(8002, "POST /app", &[]), 503);
     assert_eq!(remote.count("POST"), 0);
 }
+
+#[test]
+#[ignore = "needs Envoy"]
+fn endpoint_that_accepts_connections_but_hangs_gets_no_request() {
+    let mut network = Network::new();
+    let _hung = TcpListener::bind(network.address(7000)).unwrap();
+    let remote = App::start(network.address(7003));
+    start(
+        &mut network,
+        ("c", 3),
+        "ns/edge/c",
+        &[service("app", &["7003"])],
+    );
+    let documents = [service("app", &["7000"]), ready("c", 3)];
+    start(&mut network, ("a", 1), "ns/edge/a", &documents);
+    assert_eq!(network.status(8001, "POST /app", &[]), 200);
+    assert_eq!(remote.count("POST /app"), 1);
+}
