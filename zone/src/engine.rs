@@ -407,6 +407,11 @@ impl Engine {
             }
             EngineRequest::RefreshProblems => {
                 self.refresh_problems(false);
+                let clusters = self.backend_faults();
+                let affected = self.update_indexes(|index| index.set_backend_faults(&clusters));
+                if !affected.proxies.is_empty() {
+                    self.process_affected(affected, progress).await;
+                }
                 self.publish_hostnames();
             }
             EngineRequest::Query(query) => query.run(self),

@@ -16,6 +16,8 @@ use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 /// The metric names match those in Envoy's admin API.
 const CONNECT_FAILURES_METRIC: &str = "cx_connect_fail";
 const FAILED_HEALTH_CHECK_METRIC: &str = "failed_active_health_check";
+/// The admin API has no name for this one.
+const PASSED_HEALTH_CHECK_METRIC: &str = "passed_active_health_check";
 
 /// Endpoint statistics that Envoy's load reports lack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,6 +27,8 @@ pub struct ExtraEndpointStats {
     /// Whether Envoy has stopped routing to the endpoint because it fails active health checks or
     /// is ejected.
     pub failed_health_check: bool,
+    /// Whether it passes its checks again after those connection failures.
+    pub passed_health_check: bool,
 }
 
 impl ExtraEndpointStats {
@@ -42,6 +46,7 @@ impl ExtraEndpointStats {
         Self {
             connect_failures: count(CONNECT_FAILURES_METRIC),
             failed_health_check: count(FAILED_HEALTH_CHECK_METRIC) > 0,
+            passed_health_check: count(PASSED_HEALTH_CHECK_METRIC) > 0,
         }
     }
 
@@ -49,6 +54,7 @@ impl ExtraEndpointStats {
         let counts = [
             (CONNECT_FAILURES_METRIC, self.connect_failures),
             (FAILED_HEALTH_CHECK_METRIC, self.failed_health_check.into()),
+            (PASSED_HEALTH_CHECK_METRIC, self.passed_health_check.into()),
         ];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         let metrics = counts.map(|(name, count)| EndpointLoadMetricStats {
@@ -110,6 +116,7 @@ mod tests {
         let extra = ExtraEndpointStats {
             connect_failures: 3,
             failed_health_check: true,
+            passed_health_check: true,
         };
         let address = "[::1]:80".parse().unwrap();
         let mut bytes = report.encode_to_vec();

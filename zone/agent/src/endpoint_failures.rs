@@ -14,7 +14,7 @@ use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
 use torii_api_types::lrs_extension::{ExtraEndpointStats, encode_extra_stats};
-use torii_ir::name::service_of_cluster;
+use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 
 use super::EnvoyAdmin;
@@ -24,6 +24,7 @@ use super::EnvoyAdmin;
 const FAILURE_COUNTERS_PATH: &str = "/stats?type=Counters&usedonly&filter=(upstream_cx_connect_fail|upstream_cx_none_healthy|health_check.failure)$";
 /// Counts the requests and connections that Envoy refused because no endpoint was usable.
 const NONE_HEALTHY_SUFFIX: &str = ".upstream_cx_none_healthy";
+const FAILED_CHECKS_SUFFIX: &str = ".health_check.failure";
 /// Envoy serves admin requests on the thread that applies configuration, so wait this many times
 /// the duration of a poll before the next one.
 pub(crate) const POLL_DELAY_FACTOR: u32 = 20;
@@ -67,6 +68,7 @@ impl EndpointFailures {
         let statistics = self.admin.get(FAILURE_COUNTERS_PATH).await?;
         let counters = parse_counters(&statistics);
         self.counts.record_refusals(&statistics);
+        self.counts.failed_checks = parse_counter(&statistics, FAILED_CHECKS_SUFFIX);
         if let Some(filter) = self.counts.changed_filter(&counters) {
             let page = format!("/clusters?format=json{filter}");
             let page = self.admin.get(&page).await?;
@@ -98,7 +100,7 @@ fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
         let cluster = name.strip_prefix("cluster.").and_then(|name| {
             let connections = name.strip_suffix(".upstream_cx_connect_fail");
             connections
-                .or_else(|| name.strip_suffix(".health_check.failure"))
+                .or_else(|| name.strip_suffix(FAILED_CHECKS_SUFFIX))
                 .or_else(|| name.strip_suffix(NONE_HEALTHY_SUFFIX))
         });
         if let (Some(cluster), Ok(count)) = (cluster, count.trim().parse::<u64>()) {
@@ -106,6 +108,15 @@ fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
         }
     }
     totals
+}
+
+/// Like [`parse_counters`], for only the counter with this suffix.
+fn parse_counter(statistics: &str, suffix: &str) -> BTreeMap<String, u64> {
+    let lines: String = statistics
+        .split_inclusive('\n')
+        .filter(|line| line.contains(suffix))
+        .collect();
+    parse_counters(&lines)
 }
 
 /// Returns a regex for a cluster name. Envoy may replace special characters in stat names, so these
@@ -128,6 +139,8 @@ struct FailureCounts {
     counters: BTreeMap<String, u64>,
     /// The part of `counters` that counts refused requests.
     refusals: BTreeMap<String, u64>,
+    /// The part of `counters` that counts failed health checks.
+    failed_checks: BTreeMap<String, u64>,
     /// The patterns whose `refusals` changed in the last poll.
     refusing: BTreeSet<String>,
     /// Failed connections per cluster and endpoint since Envoy started.
@@ -163,11 +176,7 @@ impl FailureCounts {
     }
 
     fn record_refusals(&mut self, statistics: &str) {
-        let lines = statistics.split_inclusive('\n');
-        let lines: String = lines
-            .filter(|line| line.contains(NONE_HEALTHY_SUFFIX))
-            .collect();
-        let refusals = parse_counters(&lines);
+        let refusals = parse_counter(statistics, NONE_HEALTHY_SUFFIX);
         let changed = refusals
             .iter()
             .filter(|(name, count)| self.refusals.get(*name) != Some(*count));
@@ -185,6 +194,11 @@ impl FailureCounts {
             let is_refusing = [cluster.name.as_str(), service_of_cluster(&cluster.name)]
                 .into_iter()
                 .any(|name| self.refusing.contains(&name_pattern(name)));
+            // The check of a probe cluster may lack the TLS handshake that requests need.
+            let is_checked = !cluster.name.starts_with(PROBE_PREFIX)
+                && [cluster.name.as_str(), service_of_cluster(&cluster.name)]
+                    .into_iter()
+                    .any(|name| self.failed_checks.contains_key(&name_pattern(name)));
             let mut failed = BTreeMap::new();
             let previous = self.failed.remove(&cluster.name).unwrap_or_default();
             let served = cluster.served_families();
@@ -209,6 +223,10 @@ impl FailureCounts {
                     },
                     failed_health_check: host.health_status.is_failing()
                         || is_refusing && host.health_status.failed_outlier_check,
+                    passed_health_check: is_checked
+                        && new_failures > 0
+                        && !host.health_status.failed_active_health_check
+                        && !host.health_status.failed_outlier_check,
                 };
                 if count > 0 {
                     failed.insert(address, count);
@@ -222,6 +240,7 @@ impl FailureCounts {
                     let stats = self.unreported.entry(key).or_default();
                     stats.connect_failures += delta.connect_failures;
                     stats.failed_health_check = delta.failed_health_check;
+                    stats.passed_health_check = delta.passed_health_check;
                 }
             }
             if !failed.is_empty() {

@@ -46,7 +46,19 @@ impl<'a> HealthCheck<'a> {
             HealthAnswer::Unhealthy {
                 reason,
                 failover_zones,
-            } if failover_zones.is_empty() => (503, reason),
+            } if failover_zones.is_empty() => {
+                let configured = self.endpoint.answer(self.condition, gateway, |_, _| false);
+                if configured == HealthAnswer::Healthy {
+                    (
+                        503,
+                        format!(
+                            "{reason}; the answer can still be 200 if only requests fail or the other zones fail too"
+                        ),
+                    )
+                } else {
+                    (503, reason)
+                }
+            }
             HealthAnswer::Unhealthy {
                 reason,
                 failover_zones,

@@ -37,6 +37,6 @@ pub use model::{IndexedOtlpBackend, OtlpBackends};
 pub use protocol::Protocol;
 pub use view::{
     AddressOutbounds, ApiGatewayView, CrossMeshGateways, EgressMesh, EgressService, EgressView,
-    GatewayGroupView, GatewayView, IngressView, ListenerView, MissingSecretPolicy, OutboundView,
-    SidecarView, UpstreamView, VipOutbound, VipOutbounds, VipTarget,
+    FaultScope, GatewayGroupView, GatewayView, IngressView, ListenerView, MissingSecretPolicy,
+    OutboundView, SidecarView, UpstreamView, VipOutbound, VipOutbounds, VipTarget,
 };

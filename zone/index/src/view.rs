@@ -53,6 +53,8 @@ pub struct GatewayGroupView {
     pub upstreams: UpstreamView,
     /// Set while the zone is drained.
     pub drain: Option<torii_ir::Drain>,
+    /// The clusters with failover whose local endpoints are all unhealthy.
+    pub backend_faults: BTreeMap<Arc<str>, FaultScope>,
     /// The selected MeshGateway. If `None`, the proxies have no listeners.
     pub gateway: Option<Arc<Gateway>>,
     /// The edge policies of all MeshGateways and their routes in the mesh.
@@ -76,6 +78,15 @@ pub struct GatewayGroupView {
     /// CA certificates of all meshes with mTLS, with this mesh last. Set only if there is a
     /// cross-mesh listener.
     pub all_cas: Vec<Arc<SecretData>>,
+}
+
+/// Where the endpoints of a backend are unhealthy, as the proxies of this zone see it (decision 057).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultScope {
+    /// Here, while a zone to which it fails over is healthy.
+    ThisZone,
+    /// Here, and in every zone to which it fails over.
+    AllZones,
 }
 
 /// A Gateway of Gateway API, as bound to a gateway group.

@@ -49,6 +49,9 @@ pub struct RequiredRule {
     /// The clusters of its backends that have a weight, sorted. Empty if the gateway answers itself.
     #[serde(skip_serializing_if = "is_default")]
     pub clusters: Vec<Arc<str>>,
+    /// Whether all backends are mesh services.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_in_mesh: bool,
     /// The cluster that has the local endpoints of all `clusters`, if there are any of those. It gets no
     /// requests, and checks its endpoints itself.
     #[serde(skip_serializing_if = "is_default")]

@@ -9,15 +9,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::status::{HostnameState, wire_name};
-use torii_index::ProxyId;
+use torii_index::{FaultScope, ProxyId};
 use torii_ir::{self as ir, Fallback, HealthAnswer};
 use torii_resource::hostname::specificity;
 use torii_status_proto::status::v1::{AppliedDrain, GatewayHealth, HostnameHealth, HostnameReport};
 
 use super::Engine;
-use crate::health::endpoint_health::traffic_failure;
+use crate::health::endpoint_health::{
+    avoids_local_endpoints, fault_scope, is_avoided, traffic_failure,
+};
 
 impl Engine {
+    /// Returns the clusters with failover whose local endpoints are all unhealthy.
+    pub(super) fn backend_faults(&self) -> BTreeMap<Arc<str>, FaultScope> {
+        let degraded = &self.problems.degraded_services;
+        let mut clusters = BTreeMap::new();
+        if degraded.is_empty() {
+            return clusters;
+        }
+        let mut groups = BTreeSet::new();
+        for id in self.index.proxies() {
+            let (index, renderers) = self.version_of(id);
+            if let Some(view) = index.view(id)
+                && let Some(gateway) = renderers.gateway(&view.group)
+                && groups.insert((&id.mesh, view.group.name.clone(), self.staged_for(id)))
+            {
+                for (name, cluster) in &gateway.clusters {
+                    if cluster.can_fail_over()
+                        && let Some(scope) = fault_scope(degraded, gateway, name)
+                    {
+                        // Gateways can list different zones. One healthy zone shows that the fault is not shared.
+                        let known = clusters.entry(Arc::clone(name)).or_insert(scope);
+                        if scope == FaultScope::ThisZone {
+                            *known = scope;
+                        }
+                    }
+                }
+            }
+        }
+        clusters
+    }
+
     /// Evaluates the hostnames of all gateways again. Call it after the snapshots are published, so that
     /// no report has a drain before its proxies are pending.
     pub(super) fn publish_hostnames(&mut self) {
@@ -42,6 +74,10 @@ impl Engine {
         let current = groups.into_values().filter_map(|(gateway, proxies)| {
             // A balancer reaches any of the proxies, so the report shows the failures of all.
             let fails = |cluster: &str, endpoint: &ir::Endpoint| {
+                if endpoint.is_failover() && !avoids_local_endpoints(degraded, gateway, cluster) {
+                    // The other zone gets no requests, so it is of no use.
+                    return true;
+                }
                 gateway.clusters.get(cluster).is_some_and(|cluster| {
                     let mut all = proxies.iter();
                     all.any(|id| {
@@ -49,7 +85,13 @@ impl Engine {
                     })
                 })
             };
-            let hostnames = hostnames(gateway, fails);
+            let mut hostnames = hostnames(gateway, fails);
+            if !degraded.is_empty() {
+                note_passing_endpoints(&mut hostnames, gateway, |cluster, endpoint| {
+                    is_avoided(degraded, gateway, cluster, endpoint)
+                        && fault_scope(degraded, gateway, cluster) != Some(FaultScope::AllZones)
+                });
+            }
             // Without mTLS or a GlobalTrafficPolicy, no drain changes where requests go.
             if gateway.needs_identity || !hostnames.is_empty() {
                 let mut backends = earlier.remove(proxies[0]).unwrap_or_default();
@@ -148,6 +190,24 @@ pub(crate) fn hostnames(
     }
     found.extend(unrouted.into_values());
     found
+}
+
+/// Adds to the reason of each unhealthy hostname whose health endpoint passes. `withdraws` says which
+/// failures of endpoints count for that.
+fn note_passing_endpoints(
+    reported: &mut [HostnameHealth],
+    gateway: &ir::Gateway,
+    withdraws: impl Fn(&str, &ir::Endpoint) -> bool,
+) {
+    for (health, answered) in reported.iter_mut().zip(hostnames(gateway, withdraws)) {
+        if health.state == HostnameState::Unhealthy.as_str()
+            && answered.state == HostnameState::Healthy.as_str()
+        {
+            health.reason.push_str(
+                "; this does not fail the health endpoint, because only requests fail or the other zones fail too",
+            );
+        }
+    }
 }
 
 fn describe(answer: HealthAnswer) -> HostnameHealth {

@@ -1,4 +1,4 @@
-//! Passive endpoint health, derived from Envoy's load reports and shown by `torii status` and
+//! Endpoint health, derived from Envoy's load reports and shown by `torii status` and
 //! `torii explain`.
 
 mod backend;
@@ -9,7 +9,7 @@ mod lrs;
 mod service;
 mod tracker;
 
-pub(crate) use backend::failing_backends;
+pub(crate) use backend::{avoids_local_endpoints, failing_backends, fault_scope, is_avoided};
 pub(crate) use dns::DnsChecker;
 pub(crate) use explain::{add_backend_health, add_health, add_outbound_health, traffic_failure};
 pub(crate) use lrs::LrsService;

@@ -118,6 +118,7 @@ impl Translator {
         self.probes.update(
             &self.routing.health_endpoints(),
             &view.upstreams.zone,
+            &view.backend_faults,
             &mut self.routing.clusters,
         );
         secrets.extend(self.needs.secrets.clone());

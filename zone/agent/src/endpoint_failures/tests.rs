@@ -179,3 +179,26 @@ fn ip_family_of_name_is_not_reported_while_only_other_one_is_served() {
         assert_eq!(counts.unreported.len(), expected, "{hostname} {failing:?}");
     }
 }
+
+#[test]
+fn only_checked_endpoint_is_reported_as_recovered() {
+    for (statistics, expected) in [
+        ("", [false, false]),
+        ("cluster.db_5432.health_check.failure: 2", [true, false]),
+    ] {
+        let mut counts = FailureCounts {
+            failed_checks: parse_counter(statistics, FAILED_CHECKS_SUFFIX),
+            ..FailureCounts::default()
+        };
+        counts.record_clusters(
+            &page(DB, &[(1, 2, false), (2, 2, true)]),
+            &[DB.to_owned()].into(),
+        );
+        let passed: Vec<bool> = counts
+            .unreported
+            .values()
+            .map(|stats| stats.passed_health_check)
+            .collect();
+        assert_eq!(passed, expected);
+    }
+}

@@ -1,6 +1,6 @@
-//! The zones that are drained (decision 046).
+//! The zones that are drained (decision 046), and the backends that fail in this zone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::Drain;
@@ -8,6 +8,7 @@ use torii_resource::kinds::{Config, ZoneDrain};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 
 use super::{AffectedProxies, Index};
+use crate::FaultScope;
 
 /// The orders to drain this zone, and the other zones that are drained.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub(super) struct Drains {
     local: Option<Drain>,
     /// Those of the global control plane, including this one.
     pub(super) zones: BTreeSet<Arc<str>>,
+    /// See [`Index::set_backend_faults`].
+    pub(super) backend_faults: BTreeMap<Arc<str>, FaultScope>,
 }
 
 impl Drains {
@@ -37,6 +40,21 @@ impl Index {
     /// Returns the drain of this zone.
     pub fn drain(&self) -> Option<Drain> {
         self.context.drains.own()
+    }
+
+    /// Sets the clusters with failover whose local endpoints are all unhealthy (decision 057).
+    pub fn set_backend_faults(
+        &mut self,
+        clusters: &BTreeMap<Arc<str>, FaultScope>,
+    ) -> AffectedProxies {
+        let mut affected = AffectedProxies::default();
+        if self.context.drains.backend_faults != *clusters {
+            self.context.drains.backend_faults.clone_from(clusters);
+            for index in self.meshes.values_mut() {
+                index.drain_changed(&mut affected);
+            }
+        }
+        affected
     }
 
     /// Applies a change of the zone's own Zone, or of the copy of a drain from the global control plane.

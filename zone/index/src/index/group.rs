@@ -550,6 +550,7 @@ impl GatewayGroup {
             tags: self.tags.clone(),
             upstreams,
             drain: context.drains.own(),
+            backend_faults: context.drains.backend_faults.clone(),
             gateway: self.gateway.clone(),
             edge_policies: self.edge_policies.clone(),
             api: self.api_gateway.clone().map(|gateway| {

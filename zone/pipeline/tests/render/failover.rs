@@ -4,11 +4,11 @@
 mod hosts;
 mod rollouts;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use torii_index::{GatewayView, Index, ProxyId};
+use torii_index::{FaultScope, GatewayView, Index, ProxyId};
 use torii_ir as ir;
 use torii_pipeline::{ConfigDocument, RedactionMode, Renderer, render_gateway};
 use torii_render::TypeUrl;
@@ -452,4 +452,28 @@ fn two_gateways_on_one_host_with_same_failover_port_conflict() {
     assert_eq!(ports(&zone), [0; 0]);
     zone.put(&policy("Gateway", "other", ZONES));
     assert_eq!(ports(&zone), [15_443]);
+}
+
+#[test]
+fn health_endpoint_checks_responses_only_while_another_zone_is_healthy() {
+    let mut zone = Zone::new();
+    let spec = "parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}]}]";
+    zone.put(&global("HTTPRoute", "root", spec));
+    let probe = format!("{}{CLUSTER}", ir::name::PROBE_PREFIX);
+    let mut translator = Translator::default();
+    for (cluster, is_same) in [("other", false), (CLUSTER, true), ("other", false)] {
+        let affected = zone
+            .index
+            .set_backend_faults(&BTreeMap::from([(cluster.into(), FaultScope::ThisZone)]));
+        assert!(!affected.proxies.is_empty());
+        let gateway = translator.translate(&view(&zone.index).group).gateway;
+        let check = |name: &str| gateway.clusters[name].probe().cloned().unwrap();
+        assert_eq!(check(&probe) == check(CLUSTER), is_same);
+        assert_eq!(gateway.endpoints_of(&probe).len(), 1);
+    }
+    let shared = BTreeMap::from([(CLUSTER.into(), FaultScope::AllZones)]);
+    assert!(!zone.index.set_backend_faults(&shared).proxies.is_empty());
+    let gateway = translator.translate(&view(&zone.index).group).gateway;
+    assert_eq!(gateway.clusters[probe.as_str()].probe(), None);
+    assert_eq!(gateway.endpoints_of(&probe).len(), 1);
 }

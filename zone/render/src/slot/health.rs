@@ -34,9 +34,11 @@ pub(crate) fn is_slot(name: &str) -> bool {
 pub(crate) fn config(rules: &[RequiredRule], min_healthy_percent: u32) -> (String, Any) {
     let mut percentages = BTreeMap::new();
     for rule in rules {
-        // The cluster that gets the requests also knows of failures that a connection does not show.
+        // A sidecar accepts connections although its application has died. Only ejections show that.
         // The filter cannot ask for one cluster of several.
-        if let [only] = &rule.clusters[..] {
+        if rule.is_in_mesh
+            && let [only] = &rule.clusters[..]
+        {
             percentages.insert(only, 1);
         }
         percentages.extend(rule.probe.iter().map(|name| (name, min_healthy_percent)));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::status::ProblemCode;
-use torii_index::ProxyId;
+use torii_index::{FaultScope, ProxyId};
 use torii_ir::{self as ir, Source};
 use torii_status_proto::status::v1::{Problem, Severity};
 
@@ -59,4 +59,60 @@ pub(crate) fn failing_backends<'a>(
         traffic_problem(proxies.into_iter(), error)
     });
     problems.collect()
+}
+
+/// Returns whether the proxies avoid all local endpoints of a cluster, or it has none. Failed requests
+/// alone do not make them.
+pub(crate) fn avoids_local_endpoints(
+    degraded: &[DegradedService],
+    gateway: &ir::Gateway,
+    cluster: &str,
+) -> bool {
+    let service = find_service(degraded, gateway, cluster);
+    gateway.endpoints_of(cluster).into_iter().all(|endpoint| {
+        endpoint.is_failover() || service.is_some_and(|service| service.is_avoided(endpoint))
+    })
+}
+
+/// Returns whether the proxies avoid an endpoint of a cluster.
+pub(crate) fn is_avoided(
+    degraded: &[DegradedService],
+    gateway: &ir::Gateway,
+    cluster: &str,
+    endpoint: &ir::Endpoint,
+) -> bool {
+    find_service(degraded, gateway, cluster).is_some_and(|service| service.is_avoided(endpoint))
+}
+
+/// Returns where a cluster is unhealthy. `None` if a local endpoint works, or it has no other zone.
+pub(crate) fn fault_scope(
+    degraded: &[DegradedService],
+    gateway: &ir::Gateway,
+    cluster: &str,
+) -> Option<FaultScope> {
+    let service = find_service(degraded, gateway, cluster)?;
+    if !avoids_local_endpoints(degraded, gateway, cluster) {
+        return None;
+    }
+    let mut scope = None;
+    for endpoint in gateway.endpoints_of(cluster) {
+        if !service.is_avoided(endpoint) {
+            return Some(FaultScope::ThisZone);
+        }
+        if endpoint.is_failover() {
+            scope = Some(FaultScope::AllZones);
+        }
+    }
+    scope
+}
+
+fn find_service<'a>(
+    degraded: &'a [DegradedService],
+    gateway: &ir::Gateway,
+    cluster: &str,
+) -> Option<&'a DegradedService> {
+    let name = gateway.clusters.get(cluster)?.service.as_str();
+    let position = degraded
+        .binary_search_by(|item| (&*item.mesh, &*item.service).cmp(&(&*gateway.mesh, name)));
+    degraded.get(position.ok()?)
 }

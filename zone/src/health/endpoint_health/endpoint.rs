@@ -1,4 +1,4 @@
-//! Derives the health of one endpoint from Envoy's request counters.
+//! Derives the health of one endpoint from Envoy's health checks and request counters.
 
 use std::fmt::{self, Write as _};
 
@@ -17,9 +17,6 @@ const FAILED_REQUEST_THRESHOLD: u64 = 8;
 const FAILED_REPORT_THRESHOLD: u8 = 2;
 /// Failed requests older than this no longer prove that the next request would fail.
 const FAILED_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
-/// How long requests prove that an endpoint serves although it fails its checks. It may also have
-/// recovered and failed again between two reports.
-const SERVING_TTL: SignedDuration = SignedDuration::from_secs(30);
 
 /// Envoy's counters for one endpoint since its last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,6 +46,7 @@ impl Counts {
             .connect_failures
             .saturating_add(other_extra.connect_failures);
         self.extra.failed_health_check |= other_extra.failed_health_check;
+        self.extra.passed_health_check |= other_extra.passed_health_check;
     }
 }
 
@@ -62,7 +60,7 @@ pub(crate) struct EndpointHealth {
     connect_failures: u64,
     /// When the first of those failures was reported.
     unreachable_since: Option<Timestamp>,
-    failing_checks: Option<FailingChecks>,
+    failing_checks_since: Option<Timestamp>,
     /// Requests that were sent and failed since the last successful one.
     failed_requests: u64,
     /// When the first of those was reported.
@@ -125,14 +123,6 @@ impl fmt::Display for UnhealthyReason {
     }
 }
 
-/// State of an endpoint that fails its health checks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct FailingChecks {
-    since: Timestamp,
-    /// Whether it serves requests anyway. Envoy uses it if too few endpoints are healthy.
-    serving: bool,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Report {
     at: Timestamp,
@@ -157,27 +147,21 @@ impl EndpointHealth {
             .max(counts.extra.connect_failures);
         let failed = counts.failed.max(connect_failures);
         self.in_flight = counts.in_flight;
-        let serving = counts.sent > 0 || counts.succeeded > 0;
-        let is_recent = self
-            .last_activity()
-            .is_some_and(|at| now.duration_since(at) < SERVING_TTL);
-        self.failing_checks = counts.extra.failed_health_check.then(|| FailingChecks {
-            since: self.failing_checks.map_or(now, |previous| previous.since),
-            // The requests in the first report may predate the failed check.
-            serving: serving
-                || is_recent
-                    && self
-                        .failing_checks
-                        .is_some_and(|previous| previous.serving && previous.since < start),
-        });
-        if serving {
+        // An endpoint may get no request after it has recovered, so a check ends its earlier failures.
+        let has_recovered = if counts.extra.failed_health_check {
+            self.failing_checks_since.get_or_insert(now);
+            false
+        } else {
+            self.failing_checks_since.take().is_some() || counts.extra.passed_health_check
+        };
+        if has_recovered || counts.sent > 0 || counts.succeeded > 0 {
             self.connect_failures = 0;
             self.unreachable_since = None;
         } else if connect_failures > 0 {
             self.connect_failures = self.connect_failures.saturating_add(connect_failures);
             self.unreachable_since.get_or_insert(now);
         }
-        if counts.succeeded > 0 {
+        if has_recovered || counts.succeeded > 0 {
             self.failed_requests = 0;
             self.failed_reports = 0;
             self.failing_since = None;
@@ -244,13 +228,10 @@ impl EndpointHealth {
             .then(|| UnhealthyReason::new(since, FailureKind::Requests))
     }
 
-    /// Returns a reason if the endpoint gets no traffic because it fails its health checks.
+    /// Returns a reason if the endpoint fails its health checks.
     fn health_check_failure(&self) -> Option<UnhealthyReason> {
-        let failing_checks = self
-            .failing_checks
-            .filter(|failing_checks| !failing_checks.serving)?;
         Some(UnhealthyReason::new(
-            failing_checks.since,
+            self.failing_checks_since?,
             FailureKind::HealthChecks,
         ))
     }

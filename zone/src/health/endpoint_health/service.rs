@@ -50,6 +50,8 @@ pub(crate) struct DegradedService {
     failing: BTreeMap<ProxyId, BTreeSet<InstanceId>>,
     /// Instances that fail for every client, because their own sidecars report it.
     down_for_all: BTreeSet<InstanceId>,
+    /// Instances that a proxy avoids, because they fail its checks or connections.
+    avoided: BTreeSet<InstanceId>,
 }
 
 /// Returns the services with unhealthy endpoints, sorted, and the reported endpoints that no longer
@@ -144,6 +146,7 @@ fn summarize_service(
 ) -> Option<DegradedService> {
     let (mut unhealthy, mut down_for_all) = (BTreeSet::new(), BTreeSet::new());
     let mut failing: BTreeMap<ProxyId, BTreeSet<InstanceId>> = BTreeMap::new();
+    let mut avoided = BTreeSet::new();
     for (endpoint, instance) in all {
         let id = instance_id(
             instance.resource.clone(),
@@ -153,6 +156,9 @@ fn summarize_service(
         let instances = failing.entry(endpoint.proxy.clone()).or_default();
         if !endpoint.reason.is_outdated {
             instances.insert(id.clone());
+            if !endpoint.reason.fails_requests() {
+                avoided.insert(id.clone());
+            }
             if endpoint.proxy.key() == instance.resource {
                 down_for_all.insert(id.clone());
             }
@@ -178,6 +184,7 @@ fn summarize_service(
         total: instance.endpoint_count,
         failing,
         down_for_all,
+        avoided,
     })
 }
 
@@ -206,6 +213,16 @@ impl DegradedService {
         let reported = self.failing.get(proxy);
         self.down_for_all.contains(&instance)
             || reported.is_some_and(|failing| failing.contains(&instance))
+    }
+
+    /// Returns whether proxies send the traffic of an endpoint of this service elsewhere if they can.
+    pub(super) fn is_avoided(&self, endpoint: &Endpoint) -> bool {
+        let resource = endpoint.source.resource.key();
+        self.avoided.contains(&instance_id(
+            resource,
+            endpoint.host.parse().ok(),
+            endpoint.port,
+        ))
     }
 
     /// Returns the resource whose problem explains the failures.

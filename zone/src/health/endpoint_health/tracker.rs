@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use torii_api_types::lrs_extension::ExtraEndpointStats;
 use torii_index::ProxyId;
-use torii_ir::name::service_of_cluster;
+use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointStats};
@@ -310,8 +310,10 @@ fn endpoint_counts(cluster: &ClusterStats) -> impl Iterator<Item = (EndpointKey,
         .iter()
         .flat_map(|locality| &locality.upstream_endpoint_stats);
     endpoints.filter_map(|endpoint| {
+        // The probe cluster of a rule with one backend checks that backend's endpoints.
+        let name = cluster.cluster_name.trim_start_matches(PROBE_PREFIX);
         let key = EndpointKey {
-            service: service_of_cluster(&cluster.cluster_name).to_owned(),
+            service: service_of_cluster(name).to_owned(),
             address: address(endpoint)?,
         };
         let counts = Counts {

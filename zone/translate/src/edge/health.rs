@@ -1,13 +1,14 @@
 //! Translates the health endpoints of a GlobalTrafficPolicy (decision 046).
 //!
 //! Envoy decides from a *probe cluster* for each required rule, which has only the local endpoints of the
-//! rule's backends. The rule's own clusters would not do: they may have endpoints in other zones, and they
-//! notice a failure only while a balancer still sends them requests.
+//! rule's backends. The rule's own clusters would not do: they may have endpoints in other zones, and
+//! clients can provoke their ejections. It runs the check of the backends if it can (decision 057).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_gateway_api::edge::GlobalTraffic;
+use torii_index::FaultScope;
 use torii_ir::name::PROBE_PREFIX;
 use torii_ir::{self as ir, Action, HealthCondition, PathMatch, RequiredRule, Upstream};
 use torii_resource::edge::matches_required_path;
@@ -81,7 +82,10 @@ fn required(host: &ir::VirtualHost, path: &str) -> Result<RequiredRule, String> 
         Action::Redirect(_) | Action::Respond(_) => BTreeSet::new(),
     };
     let clusters = Vec::from_iter(clusters);
+    let is_in_mesh = matches!(&route.rule.action, Action::Forward(forward)
+        if forward.backends.iter().all(|backend| matches!(backend.target, ir::Target::Mesh(_))));
     Ok(RequiredRule {
+        is_in_mesh,
         path: path.to_owned(),
         route: route.id.clone(),
         probe: (!clusters.is_empty())
@@ -108,9 +112,48 @@ fn serves(matcher: &ir::HttpMatch, path: &str) -> bool {
 /// What a probe cluster was built from: each backend's cluster and endpoints.
 type ProbeInputs = Vec<(Option<Arc<ir::Cluster>>, Option<Arc<ir::Endpoints>>)>;
 
+/// What a probe cluster checks. A fault that all zones share must not make all of them withdraw.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    /// What its backends check.
+    Backend,
+    /// Only connections, while no other zone is known to be better.
+    Connection,
+    /// Nothing, while the other zones are known to be no better.
+    Nothing,
+}
+
+impl Check {
+    fn of(
+        rule: &RequiredRule,
+        faults: &BTreeMap<Arc<str>, FaultScope>,
+        cache: &ClusterCache,
+    ) -> Self {
+        if rule
+            .clusters
+            .iter()
+            .all(|name| faults.get(name) == Some(&FaultScope::AllZones))
+        {
+            return Self::Nothing;
+        }
+        let may_be_shared = rule.clusters.iter().any(|name| {
+            faults.get(name) != Some(&FaultScope::ThisZone)
+                && cache
+                    .clusters
+                    .get(name)
+                    .is_some_and(|cluster| cluster.can_fail_over())
+        });
+        if may_be_shared {
+            Self::Connection
+        } else {
+            Self::Backend
+        }
+    }
+}
+
 /// The probe clusters of a gateway.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ProbeClusters(BTreeMap<Arc<str>, ProbeInputs>);
+pub(crate) struct ProbeClusters(BTreeMap<Arc<str>, (ProbeInputs, Check)>);
 
 impl ProbeClusters {
     /// Updates `clusters` to have the probe clusters of `endpoints`, and no others. The other clusters must
@@ -119,6 +162,7 @@ impl ProbeClusters {
         &mut self,
         endpoints: &[Arc<ir::HealthEndpoint>],
         zone: &str,
+        faults: &BTreeMap<Arc<str>, FaultScope>,
         clusters: &mut ClusterCache,
     ) {
         let mut previous = std::mem::take(&mut self.0);
@@ -132,10 +176,24 @@ impl ProbeClusters {
                     (cluster, clusters.endpoints.get(backend).cloned())
                 });
                 let inputs: ProbeInputs = inputs.collect();
-                if previous.remove(name).as_ref() != Some(&inputs) {
-                    clusters.set(name.clone(), probe_cluster(name, &inputs, zone));
+                let check = Check::of(rule, faults, clusters);
+                let current = (inputs, check);
+                if previous.remove(name).as_ref() != Some(&current) {
+                    let mut parts = if check == Check::Backend
+                        && let Some(parts) = with_backend_check(name, &current.0, zone)
+                    {
+                        parts
+                    } else {
+                        with_connection_check(name, &current.0, zone)
+                    };
+                    if check == Check::Nothing
+                        && let Some(cluster) = &mut parts.cluster
+                    {
+                        cluster.health_check = None;
+                    }
+                    clusters.set(name.clone(), parts);
                 }
-                inputs
+                current
             });
         }
         for name in previous.into_keys() {
@@ -144,7 +202,74 @@ impl ProbeClusters {
     }
 }
 
-fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
+/// Returns a probe cluster that runs the check of the backends, unless they have none or differ in it.
+fn with_backend_check(name: &str, inputs: &ProbeInputs, zone: &str) -> Option<ClusterParts> {
+    let first = inputs.first()?.0.as_deref()?;
+    let probe = first.probe()?;
+    let mut local: Vec<ir::Endpoint> = Vec::new();
+    for (cluster, endpoints) in inputs {
+        let cluster = cluster.as_deref()?;
+        if let Some(endpoints) = endpoints {
+            local.extend_from_slice(&endpoints.endpoints);
+        }
+        // The TLS settings of one backend do not fit another.
+        let is_alike = cluster.probe() == Some(probe)
+            && cluster.protocol == first.protocol
+            && matches!(cluster.upstream, Upstream::Service { tls: None, .. })
+            && !local
+                .iter()
+                .any(|endpoint| endpoint.tags.contains_key(ir::Endpoint::SIDECAR_TAG));
+        if inputs.len() > 1 && !is_alike {
+            return None;
+        }
+    }
+    local.retain(|endpoint| endpoint.counts_for_health(zone) && !endpoint.is_disconnected());
+    local.sort_unstable();
+    local.dedup_by_key(|endpoint| (endpoint.host.clone(), endpoint.port));
+    let mut upstream = first.upstream.clone();
+    let endpoints = if let Upstream::External { endpoints, .. } = &mut upstream {
+        endpoints.retain(|external| external.endpoint.counts_for_health(zone));
+        if endpoints.is_empty() {
+            return None;
+        }
+        for external in endpoints {
+            external.failover_order = 0;
+        }
+        None
+    } else {
+        Some(ir::Endpoints {
+            endpoints: local,
+            ..ir::Endpoints::default()
+        })
+    };
+    let mut probe = probe.clone();
+    probe.no_traffic_interval = Some(probe.interval);
+    probe.event_log_path = None;
+    // Envoy would send the name of the probe cluster, which is no valid host.
+    match &mut probe.request {
+        ir::ProbeRequest::Http { host, .. } if host.is_none() => {
+            *host = Some(first.service.clone())
+        }
+        ir::ProbeRequest::Grpc { authority, .. } if authority.is_empty() => {
+            authority.clone_from(&first.service)
+        }
+        _ => {}
+    }
+    let check = ir::HealthCheck {
+        probe: Some(probe),
+        ..ir::HealthCheck::default()
+    };
+    Some(ClusterParts {
+        cluster: Some(ir::Cluster {
+            health_check: Some(Box::new(check)),
+            ..cluster::without_policies(name, first.protocol, upstream)
+        }),
+        endpoints,
+        ..ClusterParts::default()
+    })
+}
+
+fn with_connection_check(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
     let (mut all, mut resolves_ipv6) = (Vec::new(), None);
     let mut all_use_system_resolver = true;
     for (cluster, endpoints) in inputs {

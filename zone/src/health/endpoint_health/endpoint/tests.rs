@@ -161,6 +161,7 @@ fn tcp_health_uses_failures_reported_by_agent() {
             let extra = ExtraEndpointStats {
                 connect_failures: *failed,
                 failed_health_check: *failed_health_check,
+                passed_health_check: false,
             };
             let counts = Counts {
                 sent: *sent,
@@ -193,11 +194,11 @@ fn tcp_health_uses_failures_reported_by_agent() {
             "failing health checks since 1970",
         ),
         (&[(0, 0, 0, true), (0, 0, 0, false)], None, "health unknown"),
-        // Envoy uses the endpoints anyway when all of them fail their health checks.
+        // Requests do not overrule the check.
         (
             &[(0, 0, 0, true), (4, 0, 0, true), (0, 0, 0, true)],
-            None,
-            "reachable; last report",
+            Some(1),
+            "failing health checks",
         ),
     ];
     for (reports, unhealthy, expected) in rows {
@@ -227,4 +228,21 @@ fn endpoint_that_served_between_two_failed_checks_becomes_unhealthy() {
         health.record(counts, time(report), time(report + 1));
     }
     assert_eq!(health.is_reachable(), Some(false));
+}
+
+#[test]
+fn passed_check_ends_failures_without_requests() {
+    for report in [[0, 4, 0, 0], [0, 4, 4, 0]] {
+        for was_reported in [false, true] {
+            let mut health = health_after(&[report; 3]);
+            let mut counts = Counts::default();
+            counts.extra.failed_health_check = was_reported;
+            health.record(counts, at(3), at(4));
+            assert!(health.unhealthy_reason().is_some());
+            counts.extra.failed_health_check = false;
+            counts.extra.passed_health_check = !was_reported;
+            health.record(counts, at(4), at(5));
+            assert_eq!(health.unhealthy_reason(), None);
+        }
+    }
 }
