@@ -163,7 +163,7 @@ class Documents:
             rule = {"matches": matches, "default": {"filters": filters, "backendRefs": [{"kind": "MeshService", "name": tag}]}}
             to = [{"targetRef": {"kind": "Mesh"}, "hostnames": hostnames, "rules": [rule]}]
             return kuma(self.api, name, spec={"targetRef": {"kind": "MeshGateway", "name": "edge", "tags": {"traffic": "web"}}, "to": to})
-        # Status sees a backend that hangs only if the route times out before its clients do.
+        # Status sees a backend that hangs for only some requests if the route times out before its clients do.
         rule = {"matches": matches, "filters": filters, "backendRefs": [self.backend(service)], "timeouts": {"request": "15s"}}
         spec = {"parentRefs": [{"name": "edge", "namespace": PLATFORM}], "hostnames": hostnames, "rules": [rule]}
         return self.object(team, GATEWAY_API, self.api, name, spec=spec)

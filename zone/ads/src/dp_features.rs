@@ -134,6 +134,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
             _ => TrafficFormat::Basic,
         },
         counts_handshakes: text_field(metadata, &["dynamicMetadata", "torii.handshakes"]) == "true",
+        traffic_waits: text_field(metadata, &["dynamicMetadata", "torii.trafficWaits"]) == "true",
         policy_socket: path(&["dynamicMetadata", "torii.policySocket"]),
     }
 }

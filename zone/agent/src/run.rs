@@ -227,6 +227,7 @@ impl AgentFlags {
             );
             metadata.insert("torii.trafficFormat".to_owned(), "samples".to_owned());
             metadata.insert("torii.handshakes".to_owned(), "true".to_owned());
+            metadata.insert("torii.trafficWaits".to_owned(), "true".to_owned());
         }
         let policy_socket = proxy
             .may_be_builtin_gateway()

@@ -4,6 +4,7 @@
 //! pipe is read whether or not the zone is reachable, and counts wait in a bounded table.
 
 mod entry;
+mod hangs;
 mod hosts;
 mod pending;
 
@@ -32,6 +33,7 @@ use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
 use crate::endpoint_failures::POLL_DELAY_FACTOR;
 use crate::xds_proxy::ZoneChannel;
 use entry::TrafficEntry;
+use hangs::HangDetector;
 use hosts::HostEntry;
 use pending::PendingTraffic;
 
@@ -172,6 +174,7 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
     let _ended = ended.drop_guard();
     let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, receiver);
     let (mut line, mut has_warned) = (Vec::new(), false);
+    let mut hangs = HangDetector::default();
     loop {
         line.clear();
         match reader.read_until(b'\n', &mut line).await {
@@ -188,7 +191,10 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
             continue;
         }
         match TrafficEntry::parse(&text) {
-            Some(entry) => pending.count(&entry),
+            Some(mut entry) => {
+                hangs.classify(&mut entry, Instant::now());
+                pending.count(&entry);
+            }
             None if has_warned => {}
             None => {
                 has_warned = true;

@@ -259,6 +259,8 @@ pub struct AgentTelemetry {
     pub traffic_format: TrafficFormat,
     /// Whether the agent also reads a line for each TLS connection from that pipe.
     pub counts_handshakes: bool,
+    /// Whether the agent can parse how long a canceled request has waited.
+    pub traffic_waits: bool,
     /// Path of the socket on which the agent checks passwords and forwards rate limit requests.
     pub policy_socket: Option<Arc<str>>,
 }
@@ -272,6 +274,7 @@ impl AgentTelemetry {
         traffic_pipe: None,
         traffic_format: TrafficFormat::Basic,
         counts_handshakes: false,
+        traffic_waits: false,
         policy_socket: None,
     };
 }

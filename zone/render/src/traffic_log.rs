@@ -9,9 +9,10 @@ use torii_ir::{self as ir, AccessLog, LogSink, LogValue, TrafficFormat};
 use crate::policy::access_log;
 use crate::resource::{TypeUrl, XdsSnapshot};
 
-/// The status, the duration in microseconds, and the cause of the response.
-const HTTP_RESULT: &str =
-    "%RESPONSE_CODE%\t%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%\t%RESPONSE_CODE_DETAILS%";
+/// In microseconds. Missing unless the response was completed.
+const DURATION: &str = "%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%";
+/// The milliseconds until the client had sent the request, and until the request ended in any way.
+const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%";
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
 const GRPC_STATUS: &str = "\t%GRPC_STATUS_NUMBER%";
 /// The method, host and path before any rewrite, and never the query (decision 048).
@@ -22,10 +23,12 @@ const SAMPLE: &str =
 pub fn add(
     listeners: &[ir::Listener],
     pipe: &str,
-    format: TrafficFormat,
+    agent: &ir::AgentTelemetry,
     snapshot: &mut XdsSnapshot,
 ) {
-    let request = match format {
+    let wait = if agent.traffic_waits { WAIT } else { "" };
+    let http_result = format!("%RESPONSE_CODE%\t{DURATION}{wait}\t%RESPONSE_CODE_DETAILS%");
+    let request = match agent.traffic_format {
         TrafficFormat::Basic => "%ROUTE_NAME%".to_owned(),
         TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}"),
         TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}"),
@@ -46,7 +49,7 @@ pub fn add(
                 conditions: Vec::new(),
             }]
         };
-        let (http, tcp) = (log(HTTP_RESULT, &request), log(TCP_RESULT, "-"));
+        let (http, tcp) = (log(&http_result, &request), log(TCP_RESULT, "-"));
         for name in [listener.name.clone(), listener.quic_name()] {
             let rendered = snapshot.get(TypeUrl::Listener, &name);
             if let Some(logged) =

@@ -3,6 +3,7 @@
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
 //! status, duration, details, port, cluster and route. A current zone adds the gRPC status and, unless
 //! samples are off, the method, host and path. Envoy writes `-` for a missing value.
+//! The duration can be followed by two more times, after commas.
 
 use torii_status_proto::traffic::v1::{FailureCause, Outcome, RequestSample};
 
@@ -45,6 +46,10 @@ pub(super) struct TrafficEntry<'a> {
     pub(super) cause: Option<FailureCause>,
     /// `None` if no response was completed, and for TCP and WebSocket connections.
     pub(super) duration_us: Option<u64>,
+    /// Whether the backend has sent a whole response that is no server error.
+    pub(super) is_answered: bool,
+    /// For the outcome `Canceled`: how long the client waited after it had sent the whole request.
+    pub(super) waited_us: Option<u64>,
 }
 
 impl<'a> TrafficEntry<'a> {
@@ -74,6 +79,7 @@ impl<'a> TrafficEntry<'a> {
             };
             (outcome, http_failure(outcome, details))
         };
+        let (duration, times) = duration.split_once(',').unwrap_or((duration, ""));
         Some(Self {
             series,
             sample,
@@ -81,8 +87,23 @@ impl<'a> TrafficEntry<'a> {
             outcome,
             cause,
             duration_us: duration.parse().ok().filter(|_| status != "101"),
+            is_answered: details == "via_upstream" && cause.is_none(),
+            waited_us: match outcome {
+                Outcome::Canceled => waiting_time_us(times),
+                _ => None,
+            },
         })
     }
+}
+
+/// Returns the time since the last byte of the request, or `None` if the client did not send that.
+fn waiting_time_us(times: &str) -> Option<u64> {
+    let (received, ended) = times.split_once(',')?;
+    let millis = ended
+        .parse::<u64>()
+        .ok()?
+        .checked_sub(received.parse().ok()?)?;
+    millis.checked_mul(1_000)
 }
 
 /// Splits [`TrafficEntry::series`] into port, cluster and route. Missing values are 0 and empty.
@@ -293,6 +314,25 @@ mod tests {
         ] {
             let line = format!("503\t9\t{details}\t80\tweb\tr\n");
             assert_eq!(TrafficEntry::parse(&line).unwrap().cause, Some(cause));
+        }
+    }
+
+    #[test]
+    fn wait_of_canceled_request_starts_after_its_last_byte() {
+        for (start, waited, duration) in [
+            ("0\t-,1,3001", Some(3_000_000), None),
+            ("0\t-,-,9000", None, None),
+            ("0\t-,8900,9000", Some(100_000), None),
+            ("200\t-,1,9000", None, None),
+            ("200\t7036,1,7", None, Some(7036)),
+        ] {
+            let line = format!("{start}\tdownstream_remote_disconnect\t80\tweb\tr\n");
+            let entry = TrafficEntry::parse(&line).unwrap();
+            assert_eq!(
+                (entry.waited_us, entry.duration_us),
+                (waited, duration),
+                "{start}"
+            );
         }
     }
 

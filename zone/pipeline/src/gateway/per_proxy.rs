@@ -246,8 +246,7 @@ impl CachedProxy {
         let identity = input.identity.clone().or_else(placeholder);
         let mut snapshot = render_listeners(gateway, &proxy);
         if let Some(pipe) = &input.telemetry.traffic_pipe {
-            let format = input.telemetry.traffic_format;
-            traffic_log::add(&gateway.listeners, pipe, format, &mut snapshot);
+            traffic_log::add(&gateway.listeners, pipe, &input.telemetry, &mut snapshot);
             if input.telemetry.counts_handshakes {
                 traffic_log::add_handshakes(&gateway.listeners, pipe, &mut snapshot);
             }
