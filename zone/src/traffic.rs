@@ -2,6 +2,7 @@
 //! publishes them to status, REST, Prometheus and the global control plane (decision 025). Also
 //! counts requests for the rate limits that the replicas of a gateway share (decision 041).
 
+mod activity;
 mod by_proxy;
 mod failures;
 mod health;

@@ -15,6 +15,7 @@ use torii_status_proto::status::v1::{Problem, Severity};
 use torii_status_proto::traffic::v1::ProxySeries;
 use torii_store::ResourceChange;
 
+use super::activity::GatewayActivity;
 use super::failures::FailureDetector;
 use super::reporters::Reporters;
 use crate::engine::snapshot_cache::SnapshotCache;
@@ -38,6 +39,7 @@ struct State {
     /// Seconds for which the zone has been able to receive reports.
     now: u64,
     failures: FailureDetector,
+    activity: GatewayActivity,
     reporters: Reporters,
     missing_counters: Vec<Problem>,
     /// When each proxy last said that it got no answer about a rate limit.
@@ -58,6 +60,7 @@ impl TrafficHealth {
         let state = self.lock();
         let mut problems = state.missing_counters.clone();
         problems.extend(state.failures.problems());
+        problems.extend(state.activity.problems(state.now));
         let (code, severity) = (ProblemCode::RateLimitUnavailable, Severity::Warning);
         let reason = "recently got no answer from the zone about shared rate limits, so those requests followed `onError`. If the zone was running, check its load and the latency to it";
         problems.extend(state.unanswered.keys().map(|proxy| Problem {
@@ -122,6 +125,9 @@ impl TrafficHealth {
         for change in changes.iter().filter(|change| changes_spec(change)) {
             state.failures.record_change(state.now, &change.key);
             state.missing_keys.remove(&change.key);
+            if change.after.is_none() {
+                state.activity.remove(&change.key);
+            }
         }
     }
 
@@ -173,6 +179,9 @@ impl TrafficHealth {
     ) {
         let state = &mut *self.lock();
         state.failures.record(state.now, proxy, gateway, series);
+        if let Some(source) = &gateway.source {
+            state.activity.record(state.now, source.resource.key());
+        }
     }
 
     /// Evaluates the reports every second, and tells the engine of changes. Never returns.
@@ -186,6 +195,10 @@ impl TrafficHealth {
             engine.query(|_| ()).await;
             self.confirm_missing_keys(&engine).await;
             let status = engine.status().borrow().clone();
+            if status.hostnames.drain.is_some() {
+                // The traffic of a drained zone is meant to stop.
+                self.lock().activity = GatewayActivity::default();
+            }
             let uncounted = uncounted_gateways(&engine, &status, &snapshots).await;
             self.finish_second(uncounted, |proxy| {
                 status.gateways.get(proxy)?.as_ref()?;

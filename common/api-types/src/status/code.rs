@@ -126,6 +126,8 @@ problem_codes! {
         EndpointsFailing,
         /// Most requests of a route or gateway fail.
         RequestsFailing,
+        /// A gateway that had steady traffic gets no requests.
+        TrafficStopped,
         /// Envoy's overload manager refuses the requests of a gateway.
         ProxyOverloaded,
         /// Requests lack the key of a RateLimitPolicy, and so share a counter.
