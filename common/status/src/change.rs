@@ -71,6 +71,8 @@ struct Verdict<'a> {
     required_in_sync: BTreeSet<(&'a str, &'a str)>,
     /// The zones that receive a resource.
     zones: BTreeSet<&'a str>,
+    /// The disconnected zones with a gateway that a resource configures. They cannot be skipped.
+    gateway_zones: BTreeSet<&'a str>,
     /// Whether a resource is anything but a policy that changes no proxy.
     has_effect: bool,
     served_by: Vec<String>,
@@ -272,6 +274,11 @@ impl Change {
         write: WriteKind,
         is_rerun: bool,
     ) {
+        if write != WriteKind::Unchanged || is_rerun {
+            verdict
+                .gateway_zones
+                .extend(evidence.zones_with_lost_gateway(scope, write == WriteKind::Deleted));
+        }
         let mut select = |zone: &'a ReportedZone, proxy: &'a ReportedProxy| {
             // Otherwise one lost sidecar would fail every pipeline that applies its whole mesh.
             if write == WriteKind::Unchanged && proxy.r#type == ReportedProxyType::Sidecar {
@@ -493,6 +500,7 @@ impl Change {
         } else if !is_connected && was_connected {
             verdict.add(unavailable("disconnected during the wait"));
         } else if self.require_all_zones
+            || verdict.gateway_zones.contains(zone.name.as_str())
             || self.replaces_ca() && verdict.zones.contains(zone.name.as_str())
         {
             verdict.add(unavailable(cause));

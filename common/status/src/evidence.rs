@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_api_types::gateway_api::StatusMap;
 use torii_api_types::status::{
     ControlPlaneRole, ProblemCategory, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, Status,
+    ReportedProxyType, ReportedZone, Status, ZoneKind,
 };
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, ParentStatus, find,
@@ -225,6 +225,35 @@ impl Evidence {
             selected.push((zone, proxies));
         }
         selected
+    }
+
+    /// Returns the disconnected Torii zones with a gateway that a resource configures, or did until it was deleted.
+    pub(crate) fn zones_with_lost_gateway(
+        &self,
+        scope: &ResourceScope,
+        is_deleted: bool,
+    ) -> Vec<&str> {
+        let mut names = Vec::new();
+        for (zone, gateways) in self.zones.iter().zip(&self.gateways) {
+            if zone.connected == Some(true)
+                || zone.kind == ZoneKind::Kuma
+                || !scope.applies_to(&zone.name)
+            {
+                continue;
+            }
+            let is_configured = gateways.iter().any(|index| {
+                let proxy = &zone.proxies[*index];
+                if is_deleted {
+                    scope.selected(&zone.name, proxy)
+                } else {
+                    scope.selects(&zone.name, proxy)
+                }
+            });
+            if is_configured {
+                names.push(zone.name.as_str());
+            }
+        }
+        names
     }
 
     /// Returns the problems that name `key`.

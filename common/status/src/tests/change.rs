@@ -248,10 +248,12 @@ fn wait_continues_while_reports_of_proxy_are_missing() {
 #[test]
 fn route_without_reporting_gateway_fails_and_may_recover() {
     let only_sidecar = || zone("east", vec![sidecar("web", "default/web", Acknowledged)]);
+    let mut empty_west = disconnected_west(61);
+    empty_west.proxies.clear();
     for route in &routes() {
         for zones in [
             vec![only_sidecar()],
-            vec![only_sidecar(), disconnected_west(61)],
+            vec![only_sidecar(), empty_west.clone()],
             vec![kuma_west()],
             Vec::new(),
         ] {
@@ -274,7 +276,7 @@ fn zone_state_decides_between_skipping_waiting_and_failing() {
             disconnected_west(61),
             disconnected_west(61),
             true,
-            "warning: zone west: is not connected; skipped",
+            "error: zone west: is not connected",
         ),
         (
             kuma_west(),
@@ -324,8 +326,21 @@ fn zone_state_decides_between_skipping_waiting_and_failing() {
 }
 
 #[test]
+fn disconnected_zone_without_targeted_gateway_is_skipped() {
+    let mut west = disconnected_west(61);
+    west.proxies.clear();
+    let reports = Reports::new([east(), west]);
+    for route in &routes() {
+        assert!(reports.judge(&reports.write(&[(route, Changed)])).done);
+    }
+}
+
+#[test]
 fn require_all_zones_fails_instead_of_skipping() {
-    for west in [disconnected_west(61), kuma_west()] {
+    for (west, by_default) in [
+        (disconnected_west(61), ServedState::Unknown),
+        (kuma_west(), ServedState::Served),
+    ] {
         let reports = Reports::new([east(), west]);
         for route in &routes() {
             let states = [false, true].map(|required| {
@@ -334,7 +349,7 @@ fn require_all_zones_fails_instead_of_skipping() {
                     .judge(&Change::new(REVISION, resources, None, required))
                     .state
             });
-            assert_eq!(states, [ServedState::Served, ServedState::Unknown]);
+            assert_eq!(states, [by_default, ServedState::Unknown]);
         }
     }
 }
