@@ -10,6 +10,7 @@ import sys
 import time
 
 from chaos.failover import balancer
+from chaos.failover.bench_faults import measure_faults
 from chaos.failover.scenarios import drain_under_clients, scale_under_load
 from chaos.failover.shop import GATEWAYS, Load, Shop, get, health, health_of_zones, responder
 from chaos.harness.clients import Connection, request
@@ -78,6 +79,9 @@ def main():
     record("failed_during_drain", drain_under_clients(shop)[0])
     fast, slow = (statistics.median(recovery_seconds(shop, failover) for _ in range(ROUNDS)) for failover in (FAILOVER, {}))
     record("recovery_ratio", fast / slow, f"({fast:.3f} and {slow:.1f} s)")
+    shop.repair()
+    for key, value in measure_faults(shop).items():
+        record(key, value)
     without, with_policy = local_instructions(shop)
     record("local_cpu_ratio", with_policy / without, f"({with_policy:,.0f} and {without:,.0f} instructions)")
     shop.stop()

@@ -35,6 +35,61 @@ def test_status_and_explain_name_the_zone_that_serves(shop):
     assert "fails over to zone eu-2" in shop.torii("explain", "http://shop.example.com/", "--gateway=shop/edge", "--zone=eu-1")
 
 
+@pytest.mark.parametrize("fault", ["hang", "503"])
+def test_routing_health_and_table_agree_about_failing_pod(shop, fault):
+    shop.serve(shop.policy({"eu-1": ["eu-2"], "eu-2": ["eu-1"]}))
+    shop.wait_for_failover("eu-1", "eu-2")
+    shop.wait_for_failover("eu-2", "eu-1")
+    first, second = shop.pods["app", "eu-1"], shop.pods["app", "eu-2"]
+    try:
+        first.fault = fault
+        shop.wait_for_table("failingOver", "healthy", "healthy")
+        wait_until(lambda: health("eu-1") == 503)
+        assert {responder(get("eu-1", method="POST", body=b"order")) for _ in range(20)} == {"eu-2"}
+        # No zone is better than the other now, so neither withdraws.
+        second.fault = fault
+        shop.wait_for_table("unhealthy", "unhealthy", "healthy")
+        wait_until(lambda: health("eu-1") == health("eu-2") == 200)
+    finally:
+        first.fault = second.fault = None
+    shop.wait_for_table("healthy", "healthy", "healthy")
+
+
+def test_refused_connections_in_all_zones_withdraw_none(shop):
+    shop.serve(shop.policy({"eu-1": ["eu-2"], "eu-2": ["eu-1"]}))
+    shop.wait_for_failover("eu-1", "eu-2")
+    shop.wait_for_failover("eu-2", "eu-1")
+    shop.kill_pod("app", "eu-1")
+    wait_until(lambda: health("eu-1") == 503)
+    shop.kill_pod("app", "eu-2")
+    shop.wait_for_table("unhealthy", "unhealthy", "healthy")
+    wait_until(lambda: health("eu-1") == health("eu-2") == 200)
+    wait_until(lambda: "does not fail the health endpoint" in str(shop.status()["hostnames"]))
+
+
+def test_hung_backend_is_red_although_its_clients_give_up_first(shop):
+    shop.serve(shop.policy())
+    pod = shop.pods["app", "eu-1"]
+    pod.fault = "hang"
+    try:
+        with Load(*(lambda seconds=seconds: get("eu-1", timeout=seconds).status for seconds in (2.5, 3, 3.5, 4))):
+            wait_until(lambda: "timeout while waiting for the backend" in str(shop.status()))
+    finally:
+        pod.fault = None
+    wait_until(lambda: get("eu-1").status == 200 and "RequestsFailing" not in str(shop.status()))
+
+
+def test_client_that_provokes_errors_withdraws_no_zone(shop):
+    shop.serve(shop.policy({"eu-1": ["eu-2"]}))
+    shop.wait_for_failover("eu-1", "eu-2")
+    for _ in range(50):
+        assert get("eu-1", "/unavailable", method="POST", body=b"order").status == 503
+        assert health("eu-1") == 200
+    assert len(shop.received) == 50
+    wait_until(lambda: "failed_outlier_check" not in shop.admin("eu-1", "/clusters"))
+    wait_until(lambda: responder(get("eu-1")) == "eu-1")
+
+
 def test_lost_pod_fails_over_without_control_planes(shop):
     shop.serve(shop.policy({"eu-1": ["eu-2"]}))
     shop.wait_for_failover("eu-1", "eu-2")

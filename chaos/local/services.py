@@ -93,6 +93,8 @@ class Server(http.server.ThreadingHTTPServer):
     """The application. It returns the request as JSON, unless the last part of the path asks for something else."""
 
     request_queue_size = 256
+    # Set it to "hang" or "503" to fail all requests.
+    fault = None
 
     def __init__(self, port):
         super().__init__(("0.0.0.0", port), Handler)
@@ -105,6 +107,10 @@ class Server(http.server.ThreadingHTTPServer):
         echo = {"path": request.requestline.split()[1], "method": request.command, "headers": headers, "size": size, "port": self.server_port}
         if request.path != CHECK_PATH:
             self.requests.append(echo)
+        while self.fault == "hang":
+            time.sleep(1)
+        if self.fault == "503":
+            return 503, {}, b""
         match request.path.split("/")[-1]:
             case "unavailable":
                 return 503, {}, b"the backend's own"
