@@ -32,6 +32,7 @@ pub mod targetref;
 pub mod tenancy;
 pub mod tunnel;
 mod validation;
+pub mod wildcard;
 pub mod zone_scope;
 
 pub use admission::{Admitted, admit};

@@ -28,7 +28,6 @@ mod sidecar;
 pub mod tls;
 pub mod upstream;
 pub mod versions;
-mod wildcard;
 pub mod zone_proxy;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};

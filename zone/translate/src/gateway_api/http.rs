@@ -16,9 +16,9 @@ use torii_index::{
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::hostname::covers;
 use torii_resource::targetref::RoutePolicies;
+use torii_resource::wildcard::covering;
 
 use crate::routing::RoutingCache;
-use crate::wildcard::covering;
 
 use table::ChainHosts;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Target, Traffic};
 use torii_resource::hostname::specificity;
+use torii_resource::wildcard::best_match;
 
 use super::{ApiInput, backends, port};
 use crate::kuma::{backend, policies};
-use crate::wildcard::best_match;
 use crate::{edge, routing};
 
 /// Returns the route that gets the traffic of a TCP or UDP listener.

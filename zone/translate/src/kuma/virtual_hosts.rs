@@ -15,10 +15,10 @@ use torii_index::{IndexedRoute, ListenerView};
 use torii_ir::name::ANY_HOST as ANY;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_resource::hostname;
+use torii_resource::wildcard::best_match;
 
 use crate::kuma::listener::ListenerGroup;
 use crate::mesh_routes::listener_rules::HostRule;
-use crate::wildcard::best_match;
 
 /// Routes sorted by name, without duplicates.
 type Routes = Vec<Arc<IndexedRoute>>;

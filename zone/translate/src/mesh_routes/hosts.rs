@@ -1,11 +1,11 @@
 //! Gives the listeners that MeshHTTPRoutes select their virtual hosts (targetref §3.3).
 
 use std::collections::{BTreeMap, BTreeSet};
+use torii_resource::wildcard::{best_match, covering};
 
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::virtual_hosts::Host;
 use crate::mesh_routes::gateway_routes::GatewayRoutes;
-use crate::wildcard::{best_match, covering};
 
 /// Adds the hosts of MeshHTTPRoutes to `hosts`, which are those of the listeners and their
 /// MeshGatewayRoutes in descending hostname order.

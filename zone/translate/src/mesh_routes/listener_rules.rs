@@ -10,9 +10,9 @@ use torii_ir::name::ANY_HOST;
 use torii_resource::hostname;
 use torii_resource::kinds::mesh_http_route::HttpRouteItem;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
+use torii_resource::wildcard::covering;
 
 use crate::mesh_routes::http_rule::{self, MergedRule, RuleOrigin};
-use crate::wildcard::covering;
 
 /// The merged rule for one hostname and one list of matches.
 #[derive(Debug, PartialEq)]

@@ -13,6 +13,7 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
 use torii_resource::edge::Exemptions;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::hostname::{covers, specificity};
+use torii_resource::wildcard::covering;
 use torii_status_proto::status::v1::Severity;
 
 use super::TableContext;
@@ -20,7 +21,6 @@ use super::rule::{self, ListenerAddress};
 use crate::edge::ListenerEdge;
 use crate::routing::{RouteSource, TranslatedRoute};
 use crate::tls::{certified_hosts, route_mismatch};
-use crate::wildcard::covering;
 
 /// The routes of one HTTP or HTTPS listener.
 #[derive(Clone, Debug, Default)]

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::gateway_api::NamespacedName;
+use torii_resource::wildcard::covering;
 
 use super::listener::{ListenerRoutes, ListenerSource, address};
 use super::{HttpChain, TableContext, traffic};
 use crate::diagnostics::CachedDiagnostics;
 use crate::edge::ListenerEdge;
 use crate::routing::{TableBuilder, TableListener};
-use crate::wildcard::covering;
 
 /// The hostnames of one filter chain as of the previous translation.
 #[derive(Clone, Debug, Default)]

@@ -3,15 +3,15 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use torii_ir::name::ANY_HOST;
+use crate::tags::ANY;
 
 /// Returns the hostnames that match all requests for `domain`, from `domain` itself to `*`.
-pub(crate) fn covering(domain: &str) -> impl Iterator<Item = Cow<'_, str>> {
+pub fn covering(domain: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let name = domain.strip_prefix("*.").unwrap_or(domain);
     let parents = name
         .match_indices('.')
         .map(move |(dot, _)| Cow::Owned(format!("*{}", &name[dot..])));
-    let any = (domain != ANY_HOST).then_some(Cow::Borrowed(ANY_HOST));
+    let any = (domain != ANY).then_some(Cow::Borrowed(ANY));
     [Cow::Borrowed(domain)]
         .into_iter()
         .chain(parents)
@@ -19,7 +19,7 @@ pub(crate) fn covering(domain: &str) -> impl Iterator<Item = Cow<'_, str>> {
 }
 
 /// Returns the most specific of `hostnames` that covers `domain`.
-pub(crate) fn best_match<'a>(domain: &str, hostnames: &BTreeSet<&'a str>) -> Option<&'a str> {
+pub fn best_match<'a>(domain: &str, hostnames: &BTreeSet<&'a str>) -> Option<&'a str> {
     covering(domain).find_map(|hostname| hostnames.get(&*hostname).copied())
 }
 
