@@ -2,12 +2,15 @@
 //!
 //! Only the leader orders, with one task for each certificate. All progress is in the store, so
 //! another leader continues an order. Gateways answer HTTP-01 challenges without state, from the
-//! account's thumbprint in the ACMEStatus.
+//! account's thumbprint in the ACMEStatus. For DNS-01, the task publishes the records itself.
 
 mod ca;
+mod dns;
+mod dns01;
 mod job;
 mod reconciler;
 mod renewal;
+mod routes;
 mod state;
 mod worker;
 
@@ -18,9 +21,11 @@ use tokio::sync::Notify;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::ObjectStatus;
+use torii_store::StoreEvent;
 
 use crate::IssuerContext;
-use crate::workers::{GroupLimit, Workers, wait_for_change};
+use crate::workers::{GroupLimit, Workers};
+use job::JobIndex;
 use reconciler::AcmeReconciler;
 use worker::Shared;
 
@@ -37,7 +42,7 @@ pub async fn run(
     certificate_status: impl Fn(&NamespacedName) -> Option<Arc<ObjectStatus>> + Send + Sync + 'static,
 ) {
     let (store, trigger) = (context.store.clone(), Notify::new());
-    let reconciler = AcmeReconciler(context.clone());
+    let reconciler = AcmeReconciler::new(context.clone());
     let shared = Arc::new(Shared {
         context,
         certificate_status: Box::new(certificate_status),
@@ -81,15 +86,25 @@ async fn run_workers(shared: &Arc<Shared>) {
         tokio::time::sleep(READ_RETRY_DELAY).await;
     }
     let mut workers = Workers::new();
+    let run = |job| worker::run(Arc::clone(shared), job);
     loop {
         let view = store.view();
-        let watch = store.watch(view.revision());
-        workers.sync(job::all(&view, mode), |job| {
-            worker::run(Arc::clone(shared), job)
-        });
+        let mut watch = store.watch(view.revision());
+        let mut index = JobIndex::new(&view, mode);
+        workers.sync(index.all(&view, mode), run);
         drop(view);
-        if !wait_for_change(watch, &job::INPUT_KINDS).await {
-            return;
+        loop {
+            let batch = match watch.next().await {
+                Some(StoreEvent::Batch(batch)) => batch,
+                Some(StoreEvent::Snapshot(_)) => break,
+                None => return,
+            };
+            let view = store.view();
+            let changed = batch.changes.iter().map(|change| &change.key);
+            for key in index.update(&view, mode, changed) {
+                let job = index.job(&view, mode, &key);
+                workers.set(key, job, run);
+            }
         }
     }
 }

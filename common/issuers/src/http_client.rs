@@ -27,7 +27,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 #[error(
     "not a public address: use a public server, or ask an administrator to add its network to --tenant-networks (controlPlane.tenantNetworks in Helm)"
 )]
-struct PrivateAddress;
+pub(crate) struct PrivateAddress;
 
 /// A failed request, with its URL. For a tenant, it quotes no response.
 #[derive(Debug, thiserror::Error)]
@@ -201,8 +201,19 @@ impl HttpClient {
         &self,
         request: http::Request<Vec<u8>>,
     ) -> Result<http::Response<Vec<u8>>, HttpError> {
+        self.send_within(request, REQUEST_TIMEOUT).await
+    }
+
+    /// Like [`Self::send`], with another timeout.
+    pub(crate) async fn send_within(
+        &self,
+        request: http::Request<Vec<u8>>,
+        timeout: Duration,
+    ) -> Result<http::Response<Vec<u8>>, HttpError> {
         let uri = request.uri().clone();
-        let request = Request::try_from(request).map_err(|error| HttpError::new(&uri, &error))?;
+        let mut request =
+            Request::try_from(request).map_err(|error| HttpError::new(&uri, &error))?;
+        *request.timeout_mut() = Some(timeout);
         self.execute(request).await
     }
 

@@ -26,6 +26,21 @@ impl<K: Ord, J: Clone + PartialEq> Workers<K, J> {
             self.0.entry(key).or_insert_with(start);
         }
     }
+
+    /// Like [`Self::sync`], for one key.
+    pub(crate) fn set<F>(&mut self, key: K, job: Option<J>, run: impl Fn(J) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        if self.0.get(&key).map(|(running, _)| running) == job.as_ref() {
+            return;
+        }
+        self.0.remove(&key);
+        if let Some(job) = job {
+            let task = AbortOnDropHandle::new(tokio::spawn(run(job.clone())));
+            self.0.insert(key, (job, task));
+        }
+    }
 }
 
 /// Limits the concurrency of each group of tasks separately. Clones share the limits.

@@ -26,6 +26,7 @@ use cost::PolicyCost;
 
 pub use cost::is_too_large_to_close;
 
+const ACME_CERTIFICATE: &str = "ACMECertificate";
 const GATEWAY: &str = "Gateway";
 const LISTENER_SET: &str = "ListenerSet";
 const LISTENER_KINDS: [&str; 3] = [GATEWAY, LISTENER_SET, NAMESPACE_KIND];
@@ -160,6 +161,7 @@ impl BudgetIndex {
             .chain(LISTENER_KINDS)
             .chain(ROUTE_KINDS)
             .chain(DATA_KINDS)
+            .chain([ACME_CERTIFICATE])
     }
 
     /// Returns whether a resource can count toward a budget of its namespace.
@@ -202,7 +204,7 @@ impl BudgetIndex {
                 if self.data_bytes(key) != before {
                     inputs.insert(key.clone());
                 }
-            } else if edge::policy_kind(kind).is_some() {
+            } else if kind == ACME_CERTIFICATE || edge::policy_kind(kind).is_some() {
                 inputs.extend(self.put_policy(key, resource));
             }
         }
@@ -379,7 +381,7 @@ impl BudgetIndex {
             .find(|found| found.gateway == *gateway)
     }
 
-    /// Returns why some Gateway does not accept an edge policy.
+    /// Returns why some Gateway does not accept an edge policy, or the ACMECertificate of a route.
     pub fn policy_rejection(&self, policy: &ResourceKey) -> Option<OverBudget> {
         self.exceeded
             .iter()

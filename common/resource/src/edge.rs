@@ -24,7 +24,8 @@ use crate::json_kind::JsonKind;
 use crate::validation::check_spec;
 use crate::violation::Violations;
 
-pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount};
+pub use acme::dns01::{Dns01, DnsWebhook, Rfc2136, TsigAlgorithm, dns_server};
+pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount, has_only_acme_options};
 pub use authentication::{
     ApiKeyAuthentication, AuthenticationMethod, AuthenticationPolicy, BasicAuthentication,
     ClaimHeader, CredentialSource, IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider,

@@ -71,7 +71,7 @@ pub const SERVICE_DISTRIBUTION: IgnoredField = ignored(
 );
 
 /// The warning for the TLS options of Gateway API, which gateways also report in `torii status`.
-pub const NO_TLS_OPTIONS: &str = "has no effect, because the only TLS option is torii.io/acme on a listener: remove the others, or change the TLS settings with a ClientTrafficPolicy";
+pub const NO_TLS_OPTIONS: &str = "has no effect, because the only TLS options are torii.io/acme on a listener and, with it, torii.io/acme-contact and torii.io/acme-hostnames: remove the others, or change the TLS settings with a ClientTrafficPolicy";
 
 const NO_CA_TIMEOUT: &str = "has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it";
 const ONLY_TOP_LEVEL: &str =
@@ -107,11 +107,11 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
         path: "spec.listeners[].tls.options",
         reason: NO_TLS_OPTIONS,
         is_satisfied: |options| {
-            let mut names = options
+            let names = options
                 .as_object()
                 .into_iter()
                 .flat_map(|options| options.keys());
-            names.all(|name| name == crate::edge::ACME_OPTION)
+            crate::edge::has_only_acme_options(names)
         },
     },
     SERVICE_AFFINITY,

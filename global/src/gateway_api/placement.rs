@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | Gateway | The zones of its mesh, narrowed by its `torii.io/zones` label |
 //! | ListenerSet, route | The zones of its Gateways |
-//! | TLSSecret | The zones of the Gateways that refer to it and are permitted to |
+//! | TLSSecret | The zones of the Gateways that refer to it and are permitted to, or that order it for a route |
 //! | Edge policy | The zones of its targets, and of the routes that name it in a filter |
 //! | OpaqueSecret, ConfigMapData | The zones of the policies that refer to it |
 //! | RetainedMatches, and its policy | The zones of the gateways that had the matches |
@@ -157,7 +157,10 @@ impl GatewayPlacement {
             "Gateway" => self.gateways.get(&name).into_iter().collect(),
             "TLSSecret" => {
                 let users = self.secrets.get(&name).into_iter().flatten();
-                users.filter_map(|user| self.gateways.get(user)).collect()
+                users
+                    .filter_map(|user| self.gateways.get(user))
+                    .chain(self.edge_zones(&resource.key))
+                    .collect()
             }
             "RetainedMatches" => self.retained_zones(resource),
             kind if has_parents(kind) => {

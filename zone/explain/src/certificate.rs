@@ -14,9 +14,17 @@ pub(crate) fn rejection(
     server_name: Option<&str>,
     now: Option<i64>,
 ) -> Option<String> {
-    let DownstreamTls::Terminate(names) = &chain.tls else {
+    let DownstreamTls::Terminate(_) = &chain.tls else {
         return None;
     };
+    let requested = server_name.unwrap_or_default().to_ascii_lowercase();
+    let names = match chain.sni_certificates.get(&requested) {
+        Some(name) => vec![name.clone()],
+        None => chain.default_certificates(),
+    };
+    if names.is_empty() && !chain.sni_certificates.is_empty() {
+        return Some("the gateway closes the connection, because it has no certificate for this server name: see `torii get acmecertificates`".to_owned());
+    }
     let secrets = names.iter().filter_map(|name| gateway.secrets.get(name));
     let certificates: Vec<_> = secrets.filter_map(|secret| parse(secret, now)).collect();
     // Envoy presents a certificate for the server name if it has one.

@@ -26,7 +26,7 @@ pub(crate) enum ResolverInput {
     BackendTls(NamespacedName),
     /// Which ports of a Service the failover ports of other zones lead to.
     Offers(NamespacedName),
-    /// The resolved edge policy with this key.
+    /// The resolved edge policy with this key, or whether such an ACMECertificate fits its budget.
     Policy(ResourceKey),
     /// The edge policies that target the Gateway or ListenerSet with this key.
     Policies(ResourceKey),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_resource::edge::{ACME_OPTION, ACMECertificate};
+use torii_resource::edge::{ACME_OPTION, ACMECertificate, has_only_acme_options};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, CONFLICTED, ListenerStatus, PROGRAMMED,
 };
@@ -100,8 +100,9 @@ impl CheckedListener {
                     tls_options: spec
                         .tls
                         .as_ref()
-                        .filter(|tls| tls.options.keys().any(|name| name != ACME_OPTION))
+                        .filter(|tls| !has_only_acme_options(tls.options.keys()))
                         .map(|_| owner.field(format!("{field}.tls.options"))),
+                    ordered_hostnames: Vec::new(),
                     policies: Arc::default(),
                     routes: OrdMap::new(),
                 };
@@ -191,12 +192,23 @@ impl CheckedListener {
             }
             None => CertificateRole::Server,
         };
+        let has_wildcard =
+            resolved.protocol == ListenerProtocol::Https && resolved.hostname.starts_with('*');
+        let mut of_routes = Vec::new();
         for (index, reference) in references.iter().enumerate() {
             let secret = target(&owner.meta, reference);
+            let (found, mut failure) = reader.certificate(&owner.meta, reference, role);
+            if has_wildcard && secret.namespace == owner.meta.name.namespace {
+                let ordered = reader.route_certificates(&owner.meta, &secret, &resolved.hostname);
+                if !ordered.expects_secret && !ordered.issued.is_empty() {
+                    failure = failure.filter(|failure| !failure.is_pending());
+                }
+                of_routes.extend(ordered.issued);
+                resolved.ordered_hostnames.extend(ordered.allowed);
+            }
             if reader.permit(&owner.meta, "", "Secret", &secret).is_ok() {
                 self.secrets.push(secret);
             }
-            let (found, failure) = reader.certificate(&owner.meta, reference, role);
             self.unresolved
                 .extend(failure.map(|failure| failure.at(&format!("{field}[{index}]"))));
             let certificates = &mut resolved.certificates;
@@ -208,6 +220,7 @@ impl CheckedListener {
                 })
             }));
         }
+        resolved.certificates.extend(of_routes);
     }
 
     fn client_validation(

@@ -79,6 +79,8 @@ pub struct ResolvedListener {
     pub hostname: Arc<str>,
     /// Not empty if the listener terminates TLS. No two have the same key type and hosts.
     pub certificates: Vec<Arc<ResolvedCertificate>>,
+    /// The patterns of the route hostnames that get a certificate of their own.
+    pub ordered_hostnames: Vec<String>,
     /// The requirements for client certificates. Only for `Https`.
     pub client_validation: Option<ClientValidation>,
     /// The listener's `tls.options`, if it has unknown ones. They are only reported.
@@ -133,6 +135,8 @@ pub struct ResolvedCertificate {
     pub secret: NamespacedName,
     /// The current certificate, or the last valid one while the Secret is invalid.
     pub certificate: ServerCertificate,
+    /// The only server name that it is served for, if it was ordered for the hostname of a route.
+    pub server_name: Option<Arc<str>>,
 }
 
 /// The validation of client certificates on a listener.

@@ -199,6 +199,7 @@ impl<'a> ObjectReader<'a> {
                 source: resource.field("spec"),
                 secret: name.clone(),
                 certificate,
+                server_name: None,
             }))
         };
         let Some(secret) = self.objects.secrets.find(&name, from.is_global) else {

@@ -20,6 +20,8 @@ pub enum Category {
     Endpoints,
     /// A TCP listener has no route.
     NoRoutes,
+    /// The hostname of a route waits for its certificate.
+    CertificatePending,
     /// A patch for proxies of many shapes matches nothing on this one. That is a problem unless another
     /// proxy has [`Self::PatchMatched`].
     PatchUnmatched,

@@ -1,5 +1,7 @@
 //! Listeners and their filter chains.
 
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -46,6 +48,9 @@ pub struct Chain {
     pub server_name: String,
     /// The use of TLS between the client and the proxy.
     pub tls: DownstreamTls,
+    /// The certificates in `tls` that are each served for only one server name, by that name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sni_certificates: BTreeMap<String, SecretName>,
     /// `None` if a chain that terminates TLS does not ask for a client certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub client_validation: Option<ClientVerification>,
@@ -66,6 +71,47 @@ pub struct Chain {
 }
 
 impl Chain {
+    /// Returns the certificates for the server names that have none in `sni_certificates`.
+    pub fn default_certificates(&self) -> Vec<SecretName> {
+        let DownstreamTls::Terminate(all) = &self.tls else {
+            return Vec::new();
+        };
+        let taken: BTreeSet<_> = self.sni_certificates.values().collect();
+        all.iter()
+            .filter(|name| !taken.contains(name))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns a chain for each of `sni_certificates`, and one for all other server names. Envoy drains a
+    /// chain whose list of certificates changes, so a new hostname must not extend the list of another.
+    pub fn split_by_server_name(&self) -> Vec<Cow<'_, Self>> {
+        if self.sni_certificates.is_empty() {
+            return vec![Cow::Borrowed(self)];
+        }
+        let mut rest = self.clone();
+        rest.sni_certificates.clear();
+        rest.tls = DownstreamTls::Passthrough;
+        let mut chains = Vec::new();
+        for (server_name, certificate) in &self.sni_certificates {
+            chains.push(Cow::Owned(Self {
+                server_name: server_name.clone(),
+                tls: DownstreamTls::Terminate(vec![certificate.clone()]),
+                ..rest.clone()
+            }));
+        }
+        let others = self.default_certificates();
+        if others.is_empty() {
+            rest.traffic = Traffic::Closed("the server name has no certificate");
+            rest.client.http3_port = None;
+            rest.connection_rate = None;
+        } else {
+            rest.tls = DownstreamTls::Terminate(others);
+        }
+        chains.push(Cow::Owned(rest));
+        chains
+    }
+
     /// Returns the key of the chain in [`Proxy::chain_logs`](crate::Proxy::chain_logs): the field of
     /// its source, and also the resource if that is not the gateway.
     pub fn log_key(&self) -> String {

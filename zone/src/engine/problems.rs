@@ -212,6 +212,7 @@ impl ErrorKey {
             Category::Rejected => ProblemCode::ConfigurationRejected,
             Category::NoEffect => ProblemCode::NoMatchingListener,
             Category::Endpoints => ProblemCode::NoEndpoints,
+            Category::CertificatePending => ProblemCode::NotAcknowledged,
             Category::NoRoutes => ProblemCode::ListenerWithoutRoutes,
             Category::PatchUnmatched | Category::PatchMatched => ProblemCode::TargetNotFound,
         }

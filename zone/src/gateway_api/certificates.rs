@@ -122,6 +122,7 @@ mod tests {
             ResourceRef { kind, mesh, name }.field("spec")
         };
         let certificate = ResolvedCertificate {
+            server_name: None,
             source: source("TLSSecret", "site.shop"),
             secret: NamespacedName::new("shop", "site"),
             certificate: ServerCertificate {
@@ -139,6 +140,7 @@ mod tests {
             certificates: vec![Arc::new(certificate)],
             client_validation: None,
             tls_options: None,
+            ordered_hostnames: Vec::new(),
             policies: Arc::default(),
             routes: imbl::OrdMap::new(),
         }

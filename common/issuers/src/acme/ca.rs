@@ -1,5 +1,7 @@
 //! The requests to an ACME CA (RFC 8555), and what their failures mean.
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ use serde_json::Value;
 use torii_resource::edge::{ACMECertificate, values};
 use torii_runtime::rejection_log::untrusted_message;
 
+use super::dns01::DnsSolver;
 use super::state::StoredAccount;
 use crate::{HttpClient, HttpError, TenantNetworks};
 
@@ -28,11 +31,37 @@ const POLL_DELAY: (Duration, Duration) = (Duration::from_millis(250), Duration::
 const RECHECK_SECONDS: (u64, u64) = (60, 6 * 3600);
 
 /// A failed step of an order. The message quotes no more of a response than a problem's type and detail.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(super) struct Failure {
     pub(super) kind: FailureKind,
     pub(super) message: String,
+    /// The cause for each name that is to blame. Empty if the order failed as a whole.
+    pub(super) names: BTreeMap<String, String>,
+}
+
+impl Failure {
+    /// Blames a field below `spec`, or the server that it names.
+    pub(super) fn of_field(field: &str, cause: impl Display) -> Self {
+        FailureKind::Temporary.because(format!("spec.{field}: {cause}"))
+    }
+
+    /// Blames some names. The message has only the first cause, which the others often repeat.
+    pub(super) fn of_names(names: BTreeMap<String, String>) -> Self {
+        let mut parts = Vec::new();
+        for (name, cause) in &names {
+            parts.push(if parts.is_empty() {
+                format!("{name}: {cause}")
+            } else {
+                format!("{name} failed too")
+            });
+        }
+        Self {
+            kind: FailureKind::Rejected,
+            message: parts.join("; "),
+            names,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +70,8 @@ pub(super) enum FailureKind {
     Repeatable,
     /// The order can be continued later.
     Temporary,
+    /// The order can be continued when a limit of the CA allows it.
+    RateLimited,
     /// The order is lost.
     Rejected,
     /// The CA no longer has the account.
@@ -52,6 +83,7 @@ impl FailureKind {
         Failure {
             kind: self,
             message: message.into(),
+            names: BTreeMap::new(),
         }
     }
 }
@@ -65,7 +97,8 @@ impl From<&Problem> for Failure {
         let kind = match r#type {
             // The previous leader may have finalized the order.
             "badNonce" | "orderNotReady" => FailureKind::Repeatable,
-            "rateLimited" | "serverInternal" => FailureKind::Temporary,
+            "rateLimited" => FailureKind::RateLimited,
+            "serverInternal" => FailureKind::Temporary,
             "accountDoesNotExist" => FailureKind::UnknownAccount,
             _ => FailureKind::Rejected,
         };
@@ -117,16 +150,13 @@ impl Ca {
         ca_pem: Option<&str>,
         tenant: Option<TenantNetworks>,
     ) -> Result<Self, Failure> {
-        let invalid = |field: &str, cause: String| {
-            FailureKind::Temporary.because(format!("spec.{field}: {cause}"))
-        };
         let url = values::secure_url(spec.directory_url())
-            .map_err(|cause| invalid("directory", cause))?;
+            .map_err(|cause| Failure::of_field("directory", cause))?;
         let client = HttpClient::new(&url, ca_pem.map(str::as_bytes), tenant);
         let directory = spec.directory_url().parse::<Uri>();
         Ok(Self {
-            client: client.map_err(|cause| invalid("caRef", cause))?,
-            directory: directory.map_err(|error| invalid("directory", error.to_string()))?,
+            client: client.map_err(|cause| Failure::of_field("caRef", cause))?,
+            directory: directory.map_err(|error| Failure::of_field("directory", error))?,
         })
     }
 
@@ -137,9 +167,12 @@ impl Ca {
     pub(super) async fn register(
         &self,
         external: Option<ExternalAccountKey>,
+        contact: Option<&str>,
     ) -> Result<StoredAccount, Failure> {
+        let url = contact.map(mailto);
+        let urls: Vec<_> = url.iter().map(String::as_str).collect();
         let new = NewAccount {
-            contact: &[],
+            contact: &urls,
             terms_of_service_agreed: true,
             only_return_existing: false,
         };
@@ -150,6 +183,7 @@ impl Ca {
         Ok(StoredAccount {
             thumbprint: account.key_thumbprint().to_owned(),
             credentials,
+            contact: contact.map(str::to_owned),
         })
     }
 
@@ -206,6 +240,10 @@ impl instant_acme::HttpClient for Ca {
     }
 }
 
+pub(super) fn mailto(address: &str) -> String {
+    format!("mailto:{address}")
+}
+
 /// Returns the window in which the CA suggests to renew (RFC 9773), and when to ask again.
 pub(super) async fn renewal_window(
     account: &Account,
@@ -221,12 +259,10 @@ pub(super) async fn renewal_window(
 pub(super) async fn new_order(
     account: &Account,
     spec: &ACMECertificate,
+    names: &[String],
     replaces: Option<CertificateIdentifier<'static>>,
 ) -> Result<Order, Failure> {
-    let mut names = spec.dns_names.clone();
-    names.sort();
-    names.dedup();
-    let names: Vec<_> = names.into_iter().map(Identifier::Dns).collect();
+    let names: Vec<_> = names.iter().cloned().map(Identifier::Dns).collect();
     let request = || match &spec.profile {
         Some(profile) => NewOrder::new(&names).profile(profile),
         None => NewOrder::new(&names),
@@ -237,11 +273,33 @@ pub(super) async fn new_order(
             Err(error) => Failure::from(error),
         };
         // The CA may lack the extension, may not know the predecessor, or may have replaced it already.
-        if failure.kind == FailureKind::Repeatable {
+        if matches!(
+            failure.kind,
+            FailureKind::Repeatable | FailureKind::RateLimited
+        ) {
             return Err(failure);
         }
     }
     Ok(account.new_order(&request()).await?)
+}
+
+/// Finds the names because of which the CA refuses an order. Its answer may have them only as prose.
+pub(super) async fn refused_names(
+    account: &Account,
+    spec: &ACMECertificate,
+    names: &[String],
+) -> BTreeMap<String, String> {
+    let mut refused = BTreeMap::new();
+    for name in names {
+        match new_order(account, spec, std::slice::from_ref(name), None).await {
+            Ok(_) => {}
+            Err(failure) if failure.kind == FailureKind::Rejected => {
+                refused.insert(name.clone(), failure.message);
+            }
+            Err(_) => break,
+        }
+    }
+    refused
 }
 
 /// Takes an order from any state to its chain in PEM format. The caller bounds the time.
@@ -249,9 +307,13 @@ pub(super) async fn complete(
     order: &mut Order,
     names: &[String],
     key: &KeyPair,
+    dns: Option<&DnsSolver>,
 ) -> Result<String, Failure> {
     if order.state().status == OrderStatus::Pending {
-        start_challenges(order).await?;
+        if let Some(dns) = dns {
+            publish_records(order, dns).await?;
+        }
+        start_challenges(order, dns.is_some()).await?;
     }
     let mut delay = POLL_DELAY.0;
     loop {
@@ -267,7 +329,7 @@ pub(super) async fn complete(
             }
             OrderStatus::Valid => return Ok(order.certificate().await?.unwrap_or_default()),
             OrderStatus::Invalid => {
-                return Err(FailureKind::Rejected.because(invalid_cause(order).await));
+                return Err(invalid_cause(order, dns.is_some()).await);
             }
         }
         tokio::time::sleep(delay).await;
@@ -276,44 +338,89 @@ pub(super) async fn complete(
     }
 }
 
-async fn start_challenges(order: &mut Order) -> Result<(), Failure> {
+/// Publishes the records of all names before any is validated, so that they propagate together.
+async fn publish_records(order: &mut Order, dns: &DnsSolver) -> Result<(), Failure> {
+    let mut failed = BTreeMap::new();
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
         if authorization.status != AuthorizationStatus::Pending {
             continue;
         }
-        let Some(mut challenge) = authorization.challenge(ChallengeType::Http01) else {
-            return Err(
-                FailureKind::Rejected.because("the CA does not offer the HTTP-01 challenge")
-            );
+        let name = authorization.identifier().to_string();
+        if let Some(challenge) = authorization.challenge(ChallengeType::Dns01)
+            && let Err(failure) = dns
+                .present(&name, challenge.key_authorization().dns_value())
+                .await
+        {
+            failed.insert(untrusted_message(&name).to_string(), failure.message);
+        }
+    }
+    if !failed.is_empty() {
+        // Nothing was validated, so the CA's order is still good.
+        return Err(Failure {
+            kind: FailureKind::Temporary,
+            ..Failure::of_names(failed)
+        });
+    }
+    dns.wait_for_propagation().await;
+    Ok(())
+}
+
+async fn start_challenges(order: &mut Order, uses_dns: bool) -> Result<(), Failure> {
+    let (challenge_type, title) = if uses_dns {
+        (ChallengeType::Dns01, "DNS-01")
+    } else {
+        (ChallengeType::Http01, "HTTP-01")
+    };
+    let mut authorizations = order.authorizations();
+    while let Some(authorization) = authorizations.next().await {
+        let mut authorization = authorization?;
+        if authorization.status != AuthorizationStatus::Pending {
+            continue;
+        }
+        let name = authorization.identifier().to_string();
+        let Some(mut challenge) = authorization.challenge(challenge_type.clone()) else {
+            return Err(FailureKind::Rejected
+                .because(format!("the CA does not offer the {title} challenge")));
         };
-        if challenge.status == ChallengeStatus::Pending {
-            challenge.set_ready().await?;
+        if challenge.status == ChallengeStatus::Pending
+            && let Err(error) = challenge.set_ready().await
+        {
+            let mut failure = Failure::from(error);
+            if failure.kind == FailureKind::Rejected {
+                failure.names.insert(name, failure.message.clone());
+            }
+            return Err(failure);
         }
     }
     Ok(())
 }
 
 /// The problem of a challenge says what the CA saw. That of the order often does not.
-async fn invalid_cause(order: &mut Order) -> String {
+async fn invalid_cause(order: &mut Order, uses_dns: bool) -> Failure {
+    let advice = if uses_dns {
+        "Check that the CA sees the zone that gets the record, or raise spec.dns01.propagationTimeout"
+    } else {
+        "Check that the name resolves to the gateway, and that port 80 is open"
+    };
     let of_order = order.state().error.as_ref().map(Failure::from);
+    let mut failed = BTreeMap::new();
     let mut authorizations = order.authorizations();
     while let Some(Ok(mut authorization)) = authorizations.next().await {
-        let challenges = authorization.refresh().await.map(|state| &state.challenges);
-        let mut problems = challenges
-            .into_iter()
-            .flatten()
-            .filter_map(|challenge| challenge.error.as_ref());
-        if let Some(problem) = problems.next() {
-            return format!(
-                "{}. Check that the name resolves to the gateway, and that port 80 is open",
-                Failure::from(problem)
-            );
+        if let Ok(state) = authorization.refresh().await
+            && let Some(problem) = state
+                .challenges
+                .iter()
+                .find_map(|challenge| challenge.error.as_ref())
+        {
+            let name = untrusted_message(&state.identifier().to_string()).to_string();
+            failed.insert(name, format!("{}. {advice}", Failure::from(problem)));
         }
     }
-    of_order.map_or_else(
-        || "the CA reports that the order is invalid".to_owned(),
-        |failure| failure.message,
-    )
+    match of_order {
+        _ if !failed.is_empty() => Failure::of_names(failed),
+        Some(failure) => FailureKind::Rejected.because(failure.message),
+        None => FailureKind::Rejected.because("the CA reports that the order is invalid"),
+    }
 }

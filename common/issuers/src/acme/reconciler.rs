@@ -1,20 +1,24 @@
-//! Keeps an ACMECertificate for the listeners with the option `torii.io/acme`, and deletes the state
-//! of certificates that are gone. Their Secrets are kept, because listeners may still use them.
+//! Keeps an ACMECertificate for the listeners with the option `torii.io/acme` and for the hostnames of
+//! routes, and deletes the state of certificates that are gone. Their Secrets are kept, because listeners
+//! may still use them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::Timestamp;
+use torii_auth::Validity;
 use torii_reconcile::{BlockedReason, ReconcilePlan, Reconciler};
 use torii_resource::edge::{ACME_OPTION, ACMECertificate, ACMEStatus, is_tenant};
 use torii_resource::gateway_api::label::TENANT;
-use torii_resource::gateway_api::{Gateway, Listener, ListenerSet, NamespacedName};
+use torii_resource::gateway_api::{Gateway, Listener, ListenerSet, NamespacedName, TLSSecret};
 use torii_resource::kinds::Config;
 use torii_resource::labels::Labels;
 use torii_resource::meta::label::MANAGED_BY;
 use torii_resource::{JsonKind as _, Kind as _, Mode, Resource};
 use torii_store::{Change, ResourceChange, View};
 
-use super::job::secret_key;
+use super::job::{FOR_ROUTES_LABEL, secret_key};
+use super::routes;
 use super::state::{ACCOUNT_PREFIX, ORDER_PREFIX, account_key, order_key};
 use crate::IssuerContext;
 use crate::context::{key_of, own_objects, put_object, remove};
@@ -24,26 +28,52 @@ const GENERATED: &str = "acme-listener";
 /// CAs limit new accounts, and accept an external account's key only once. So an account outlasts its
 /// certificates, which may be created again.
 const MAX_UNUSED_ACCOUNTS: usize = 32;
+/// Keeps a proposal small. The controller reconciles again after each.
+const MAX_CHANGES: usize = 1_000;
 
 const CERTIFICATE: &str = ACMECertificate::DESCRIPTOR.name;
 const STATUS: &str = ACMEStatus::DESCRIPTOR.name;
 const OWNERS: [&str; 2] = [Gateway::DESCRIPTOR.name, ListenerSet::DESCRIPTOR.name];
 
-pub(super) struct AcmeReconciler(pub(super) IssuerContext);
+/// Certificates with their labels, by the Secret that they write.
+pub(super) type Certificates = BTreeMap<NamespacedName, (ACMECertificate, Labels)>;
+
+pub(super) struct AcmeReconciler {
+    context: IssuerContext,
+    /// Whether the last plan depended on routes.
+    reads_routes: AtomicBool,
+}
+
+impl AcmeReconciler {
+    pub(super) fn new(context: IssuerContext) -> Self {
+        Self {
+            context,
+            reads_routes: AtomicBool::new(false),
+        }
+    }
+}
 
 impl Reconciler for AcmeReconciler {
     const NAME: &'static str = "acme";
 
     fn is_triggered_by(&self, change: &ResourceChange) -> bool {
         let kind = change.key.kind.as_str();
-        OWNERS.contains(&kind) || [CERTIFICATE, STATUS].contains(&kind)
+        OWNERS.contains(&kind)
+            || kind == CERTIFICATE
+            || self.reads_routes.load(Ordering::Relaxed) && routes::depends_on(change)
     }
 
-    fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
-        let (mut changes, blocked) = generate(view, &self.0.mode);
-        changes.extend(orphans(view, &self.0.mode));
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let Generated {
+            mut changes,
+            blocked,
+            reads_routes,
+        } = generate(view, &self.context.mode);
+        self.reads_routes.store(reads_routes, Ordering::Relaxed);
+        changes.extend(orphans(view, &self.context.mode, now));
+        changes.truncate(MAX_CHANGES);
         ReconcilePlan {
-            proposal: self.0.proposal(view, changes),
+            proposal: self.context.proposal(view, changes),
             requeue_at: None,
             blocked,
         }
@@ -60,8 +90,15 @@ fn listeners(owner: &Resource) -> Vec<Listener> {
     }
 }
 
-/// Returns the changes to the generated certificates, and the listeners that do not get what they ask for.
-fn generate(view: &View, mode: &Mode) -> (Vec<Change>, Vec<BlockedReason>) {
+struct Generated {
+    /// To the generated certificates.
+    changes: Vec<Change>,
+    /// The listeners and routes that do not get what they ask for.
+    blocked: Vec<BlockedReason>,
+    reads_routes: bool,
+}
+
+fn generate(view: &View, mode: &Mode) -> Generated {
     let certificates = own_objects(view, mode, &[CERTIFICATE]).into_iter();
     let (generated, of_users): (Vec<_>, Vec<_>) =
         certificates.partition(|(_, resource)| resource.label(MANAGED_BY) == Some(GENERATED));
@@ -74,7 +111,7 @@ fn generate(view: &View, mode: &Mode) -> (Vec<Change>, Vec<BlockedReason>) {
     });
     let taken_secrets: BTreeSet<_> = taken_secrets.collect();
 
-    let mut wanted: BTreeMap<NamespacedName, (ACMECertificate, Labels)> = BTreeMap::new();
+    let mut wanted = Certificates::new();
     let mut blocked = Vec::new();
     for (meta, owner) in own_objects(view, mode, &OWNERS) {
         for listener in listeners(owner) {
@@ -110,8 +147,37 @@ fn generate(view: &View, mode: &Mode) -> (Vec<Change>, Vec<BlockedReason>) {
             spec.dns_names.extend(asked.dns_names);
             spec.dns_names.sort();
             spec.dns_names.dedup();
+            spec.route_hostnames.extend(asked.route_hostnames);
+            spec.route_hostnames.sort();
+            spec.route_hostnames.dedup();
+            if spec.contact.is_none() {
+                spec.contact = asked.contact;
+            }
             if is_tenant(owner) {
                 labels.insert(TENANT, "true");
+            }
+        }
+    }
+
+    let mut templates = wanted.clone();
+    templates.retain(|_, (spec, _)| !spec.route_hostnames.is_empty());
+    for (meta, resource) in &of_users {
+        if let Ok(spec) = ACMECertificate::parse(resource)
+            && !spec.route_hostnames.is_empty()
+        {
+            let mut labels = Labels::from_iter([(MANAGED_BY, GENERATED)]);
+            if meta.is_tenant {
+                labels.insert(TENANT, "true");
+            }
+            let secret = NamespacedName::new(&meta.name.namespace, &spec.secret_name);
+            templates.entry(secret).or_insert((spec, labels));
+        }
+    }
+    let reads_routes = !templates.is_empty();
+    if reads_routes {
+        for (name, certificate) in routes::certificates(view, mode, &templates, &mut blocked) {
+            if !taken_names.contains(&name) {
+                wanted.entry(name).or_insert(certificate);
             }
         }
     }
@@ -123,16 +189,22 @@ fn generate(view: &View, mode: &Mode) -> (Vec<Change>, Vec<BlockedReason>) {
     changes.extend(wanted.into_iter().filter_map(|(name, (spec, labels))| {
         put_object::<ACMECertificate>(view, mode, &name, labels, &spec)
     }));
-    (changes, blocked)
+    Generated {
+        changes,
+        blocked,
+        reads_routes,
+    }
 }
 
-/// Returns the deletions of the statuses, orders and accounts that no certificate needs.
-fn orphans(view: &View, mode: &Mode) -> Vec<Change> {
+/// Returns the deletions of the statuses, orders, accounts and Secrets of routes that no certificate needs.
+fn orphans(view: &View, mode: &Mode, now: Timestamp) -> Vec<Change> {
     let mut needed = BTreeSet::new();
     for (meta, resource) in own_objects(view, mode, &[CERTIFICATE]) {
         needed.extend([key_of::<ACMEStatus>(&meta.name), order_key(&meta.name)]);
-        let spec = ACMECertificate::decode(&resource.spec);
-        needed.extend(spec.map(|spec| account_key(&spec.account_id(&meta.name.namespace))));
+        if let Ok(spec) = ACMECertificate::decode(&resource.spec) {
+            needed.insert(account_key(&spec.account_id(&meta.name.namespace)));
+            needed.insert(secret_key(&meta.name.namespace, &spec));
+        }
     }
     let configs = |prefix: &'static str| {
         let all = view.list(Config::DESCRIPTOR.name).map(|config| &**config);
@@ -146,7 +218,19 @@ fn orphans(view: &View, mode: &Mode) -> Vec<Change> {
         .into_iter()
         .map(|(_, status)| status);
     let others = statuses.chain(configs(ORDER_PREFIX)).filter(is_unused);
-    others.chain(accounts).map(remove).collect()
+    let mut changes: Vec<_> = others.chain(accounts).map(remove).collect();
+    // A route that comes back gets its certificate without a new order, which the CA limits.
+    for (_, secret) in own_objects(view, mode, &[TLSSecret::DESCRIPTOR.name]) {
+        if secret.label(FOR_ROUTES_LABEL).is_some()
+            && is_unused(&secret)
+            && let Ok(spec) = TLSSecret::decode(&secret.spec)
+            && Validity::from_pem(spec.certificate.as_bytes())
+                .is_some_and(|validity| validity.expires_soon(now))
+        {
+            changes.push(remove(secret));
+        }
+    }
+    changes
 }
 
 #[cfg(test)]
@@ -198,7 +282,9 @@ mod tests {
             ),
             owner("Gateway", "wildcard.shop", &[], "*.e.test"),
         ];
-        let (changes, blocked) = generate(&View::from_iter(owners.clone()), &zone());
+        let Generated {
+            changes, blocked, ..
+        } = generate(&View::from_iter(owners.clone()), &zone());
         assert_eq!(blocked, []);
         let [bank, shop] = <[_; 2]>::try_from(Vec::from_iter(changes.iter().map(written))).unwrap();
         assert_eq!((&*bank.key.name, &*shop.key.name), ("tls.bank", "tls.shop"));
@@ -211,11 +297,65 @@ mod tests {
         assert_eq!(shop.label(CLUSTER), None);
 
         let stored = owners.into_iter().chain([bank, shop.clone()]);
-        assert_eq!(generate(&View::from_iter(stored), &zone()).0, []);
+        assert_eq!(generate(&View::from_iter(stored), &zone()).changes, []);
         assert_eq!(
-            generate(&View::from_iter([shop.clone()]), &zone()).0,
+            generate(&View::from_iter([shop.clone()]), &zone()).changes,
             [remove(&shop)]
         );
+    }
+
+    #[test]
+    fn routes_get_certificates_within_what_listener_allows() {
+        let selector = json!({"matchLabels": {"team": "yes"}});
+        let listeners = json!([
+            {"name": "any", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "tls"}]},
+             "allowedRoutes": {"namespaces": {"from": "Selector", "selector": selector}}},
+            {"name": "bank", "port": 443, "protocol": "HTTPS", "hostname": "*.bank.test"},
+        ]);
+        let template = json!({"routeHostnames": ["*.test"], "maxHostnamesPerNamespace": 2, "secretName": "tls", "acceptTerms": true});
+        let route = |name: &str, section: &str, hostnames: &[&str]| {
+            let parent = json!({"name": "edge", "namespace": "infra", "sectionName": section});
+            object(
+                "HTTPRoute",
+                name,
+                &[],
+                &json!({"parentRefs": [parent], "hostnames": hostnames}),
+            )
+        };
+        let view = View::from_iter([
+            object(
+                "Gateway",
+                "edge.infra",
+                &[],
+                &json!({"listeners": listeners}),
+            ),
+            object(CERTIFICATE, "tls.infra", &[(TENANT, "true")], &template),
+            object(
+                "KubernetesNamespace",
+                "shop",
+                &[],
+                &json!({"labels": {"team": "yes"}}),
+            ),
+            route(
+                "a.shop",
+                "any",
+                &["a.test", "a.example", "*.a.test", "pay.bank.test"],
+            ),
+            route("b.shop", "bank", &["section.test"]),
+            route("c.other", "any", &["namespace.test"]),
+            route("d.shop", "any", &["a.test", "b.test", "limit.test"]),
+        ]);
+        let Generated {
+            changes, blocked, ..
+        } = generate(&view, &Mode::Global);
+        let mut names = Vec::new();
+        for certificate in changes.iter().map(written) {
+            assert!(is_tenant(&certificate) && certificate.key.name.ends_with(".infra"));
+            names.extend(ACMECertificate::parse(&certificate).unwrap().dns_names);
+        }
+        assert_eq!(names, ["a.test", "b.test"]);
+        assert_eq!(blocked.len(), 1);
+        assert!(blocked[0].reason.contains("limit.test"));
     }
 
     #[test]
@@ -227,7 +367,9 @@ mod tests {
         ] {
             let certificate = object(CERTIFICATE, name, &[], &json!({"secretName": secret}));
             let view = View::from_iter([certificate, owner("Gateway", "edge.shop", &[], "a.test")]);
-            let (changes, blocked) = generate(&view, &Mode::Global);
+            let Generated {
+                changes, blocked, ..
+            } = generate(&view, &Mode::Global);
             assert_eq!(
                 (changes.len(), blocked.len()),
                 (0, blocked_count),
@@ -254,7 +396,7 @@ mod tests {
             (0..=MAX_UNUSED_ACCOUNTS)
                 .map(|index| empty("Config", &format!("{ACCOUNT_PREFIX}x{index}"), &[])),
         );
-        let deleted = orphans(&View::from_iter(stored), &zone());
+        let deleted = orphans(&View::from_iter(stored), &zone(), Timestamp::UNIX_EPOCH);
         assert_eq!(
             Vec::from_iter(deleted.iter().map(|change| &*change.key.name)),
             [

@@ -1,6 +1,7 @@
 //! Decides whether a new certificate is usable, and when to order again. Pure: no I/O, clock or
 //! randomness.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 const FIRST_RETRY: Duration = Duration::from_secs(10);
 const LAST_RETRY: Duration = Duration::from_secs(3600);
+/// The number of failures from which [`retry_delay`] is longest.
+pub(super) const LONGEST_BACKOFF: u32 = 6;
 const MAX_CHAIN_BYTES: usize = 64 << 10;
 
 /// Returns the delay after `failures` orders in a row have failed. CAs limit failed validations.
@@ -27,6 +30,8 @@ pub(super) struct IssuedCertificate {
     pub(super) validity: Validity,
     /// Names it to the CA (RFC 9773). `None` if it has no authority key identifier.
     pub(super) id: Option<CertificateIdentifier<'static>>,
+    /// In lowercase.
+    pub(super) names: BTreeSet<String>,
     stored_at: Timestamp,
 }
 
@@ -34,11 +39,78 @@ impl IssuedCertificate {
     pub(super) fn parse(pem: &[u8], stored_at: Timestamp) -> Option<Self> {
         let chain = certificates_from_pem(pem).ok()?;
         let id = CertificateIdentifier::try_from(chain.first()?).ok();
+        let (_, leaf) = X509Certificate::from_der(chain.first()?).ok()?;
+        let alternatives = leaf.subject_alternative_name().ok().flatten();
+        let mut names = BTreeSet::new();
+        for name in alternatives.iter().flat_map(|all| &all.value.general_names) {
+            if let GeneralName::DNSName(name) = name {
+                names.insert(name.to_ascii_lowercase());
+            }
+        }
         Some(Self {
+            names,
             validity: Validity::from_pem(pem)?,
             id: id.map(CertificateIdentifier::into_owned),
             stored_at,
         })
+    }
+
+    /// Returns those of `wanted` that the certificate lacks.
+    pub(super) fn missing(&self, wanted: &[String]) -> Vec<String> {
+        wanted
+            .iter()
+            .filter(|name| !self.names.contains(*name))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns when `1/divisor` of the lifetime is left.
+    fn remaining(&self, divisor: i32) -> Timestamp {
+        let Validity { from, until } = self.validity;
+        until
+            .checked_sub(until.duration_since(from) / divisor)
+            .unwrap_or(until)
+    }
+
+    /// Returns from when a failed renewal is an error.
+    pub(super) fn alarm_time(&self) -> Timestamp {
+        self.remaining(5)
+    }
+
+    /// Returns from when a name that fails is given up, so that the others do not expire with it.
+    fn last_chance(&self) -> Timestamp {
+        self.remaining(8)
+    }
+
+    /// Returns the first time after `time` that no backoff may pass, because a decision changes.
+    pub(super) fn next_deadline(&self, time: Timestamp) -> Option<Timestamp> {
+        [
+            self.renewal_time(None),
+            self.alarm_time(),
+            self.last_chance(),
+        ]
+        .into_iter()
+        .filter(|deadline| *deadline > time)
+        .min()
+    }
+
+    /// Returns whether to replace the certificate with one that has only the `working` names among the
+    /// `wanted` ones. `is_current` says whether it was ordered for the current spec.
+    pub(super) fn yields_to(
+        &self,
+        working: &[String],
+        wanted: &[String],
+        is_current: bool,
+        now: Timestamp,
+    ) -> bool {
+        // A failure may pass, and until then the name is better off with this certificate.
+        if wanted
+            .iter()
+            .any(|name| self.names.contains(name) && !working.contains(name))
+        {
+            return now >= self.last_chance();
+        }
+        !is_current || !self.missing(working).is_empty() || now >= self.renewal_time(None)
     }
 
     /// Returns when to renew: after two thirds of the lifetime, unless the CA suggests a `window`
@@ -85,14 +157,9 @@ pub(super) fn check_chain(
     let chain = certificates_from_pem(pem.as_bytes()).map_err(|_| INVALID)?;
     let (_, leaf) =
         X509Certificate::from_der(chain.first().ok_or(INVALID)?).map_err(|_| INVALID)?;
-    let alternatives = leaf.subject_alternative_name().ok().flatten();
-    let has_name = |name: &String| {
-        let mut found = alternatives.iter().flat_map(|all| &all.value.general_names);
-        found.any(|found| matches!(found, GeneralName::DNSName(found) if found.eq_ignore_ascii_case(name)))
-    };
     if *leaf.public_key().subject_public_key.data != *key.public_key_raw() {
         Err("is for another key")
-    } else if !names.iter().all(has_name) {
+    } else if !issued.missing(names).is_empty() {
         Err("lacks one of the names")
     } else if issued.validity.is_expired(now) {
         Err("has expired: check the clocks")
@@ -123,6 +190,7 @@ mod tests {
                 authority_key_identifier: "a".into(),
                 serial: "AQID".into(),
             }),
+            names: BTreeSet::new(),
             stored_at: at(0),
         };
         let time = issued.renewal_time(
@@ -148,8 +216,39 @@ mod tests {
     }
 
     #[test]
+    fn failing_name_neither_stops_renewal_nor_is_dropped_early() {
+        let names = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        let stored = IssuedCertificate {
+            validity: Validity {
+                from: at(0),
+                until: at(120 * DAY),
+            },
+            id: None,
+            names: names("a b").into_iter().collect(),
+            stored_at: at(0),
+        };
+        for (working, day, expected) in [
+            ("a b", 79, false),
+            ("a b", 80, true),
+            ("a b c", 1, true),
+            ("a", 104, false),
+            ("a", 105, true),
+        ] {
+            let found = stored.yields_to(&names(working), &names("a b c d"), true, at(day * DAY));
+            assert_eq!(found, expected, "{working} on day {day}");
+        }
+        for (day, next) in [(0, Some(80)), (80, Some(96)), (96, Some(105)), (105, None)] {
+            assert_eq!(
+                stored.next_deadline(at(day * DAY)),
+                next.map(|day| at(day * DAY))
+            );
+        }
+    }
+
+    #[test]
     fn retries_back_off_to_one_hour() {
-        let delays = [1, 2, 3, 5, 6, u32::MAX].map(|failures| retry_delay(failures).as_secs());
+        let delays =
+            [1, 2, 3, 5, LONGEST_BACKOFF, u32::MAX].map(|failures| retry_delay(failures).as_secs());
         assert_eq!(delays, [10, 40, 160, 2560, 3600, 3600]);
     }
 

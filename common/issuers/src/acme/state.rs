@@ -2,6 +2,8 @@
 //!
 //! They are Configs. No API serves that kind, and zones receive only the ones with known names.
 
+use std::collections::BTreeMap;
+
 use instant_acme::AccountCredentials;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,9 @@ pub(super) const ORDER_PREFIX: &str = "torii-acme-order-";
 pub(super) struct StoredAccount {
     pub(super) thumbprint: String,
     pub(super) credentials: AccountCredentials,
+    /// The email address that the CA has.
+    #[serde(default)]
+    pub(super) contact: Option<String>,
 }
 
 /// An order that the CA has accepted. It is stored before it is finalized, so that the certificate's
@@ -32,6 +37,9 @@ pub(super) struct PendingOrder {
     pub(super) thumbprint: String,
     pub(super) url: String,
     pub(super) key_pem: String,
+    /// The names that failed in the order before this one, each with the cause.
+    #[serde(default)]
+    pub(super) left_out: BTreeMap<String, String>,
 }
 
 pub(super) fn account_key(account_id: &str) -> ResourceKey {

@@ -1,37 +1,36 @@
 //! The task of one certificate. It waits until an order is due, orders until it succeeds, and stores
 //! the result. The new Secret then starts the next task.
 
+mod order;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use instant_acme::ExternalAccountKey;
-use jiff::{SignedDuration, Timestamp};
-use rcgen::KeyPair;
+use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 use torii_resource::ResourceKey;
 use torii_resource::edge::{ACMEStatus, is_tenant};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, ObjectStatus, PROGRAMMED, find,
 };
-use torii_resource::gateway_api::{NamespacedName, SourceMeta, TLSSecret};
+use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 use torii_runtime::clock;
 use torii_store::{Change, View};
 
 use super::ca::{self, Ca, Failure, FailureKind};
+use super::dns01::DnsSolver;
 use super::job::{Job, References};
-use super::renewal::{IssuedCertificate, check_chain, retry_delay};
-use super::state::{self, PendingOrder, StoredAccount};
-use crate::IssuerContext;
-use crate::context::{put_object, read, remove};
+use super::renewal::{IssuedCertificate, LONGEST_BACKOFF, retry_delay};
+use super::state::{self, StoredAccount};
+use crate::context::{key_of, put_object, read, remove};
 use crate::workers::GroupLimit;
+use crate::{IssuerContext, TenantNetworks};
 
 const ACTOR: &str = "reconciler acme";
 /// How long an order waits for the gateways to have the route of its challenges.
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(30);
 const GATEWAY_POLL_INTERVAL: Duration = Duration::from_millis(250);
-const ORDER_TIMEOUT: Duration = Duration::from_secs(180);
-/// Age at which a pending order is no longer continued.
-const MAX_ORDER_AGE: SignedDuration = SignedDuration::from_hours(2);
 /// Number and delay of the attempts that follow a [`FailureKind::Repeatable`] without a backoff.
 const REPEATS: (u32, Duration) = (10, Duration::from_millis(200));
 /// Time until the renewal information is read again if the CA did not give it.
@@ -54,16 +53,30 @@ struct Worker {
     job: Job,
     request_id: String,
     account_id: String,
+    /// `None` for the certificate of an administrator.
+    tenant: Option<TenantNetworks>,
+    /// `None` for HTTP-01.
+    dns: Option<DnsSolver>,
 }
 
 pub(super) async fn run(shared: Arc<Shared>, job: Job) {
+    let tenant = is_tenant(&job.resource).then(|| shared.context.tenant_networks.clone());
+    let references = job.references.as_ref().ok();
     let worker = Worker {
+        dns: references
+            .and_then(|references| DnsSolver::new(&job.spec, references, tenant.clone())),
+        tenant,
         request_id: job.spec.request_id(),
         account_id: job.spec.account_id(&job.name.namespace),
         shared,
         job,
     };
-    let (mut failures, mut repeats) = (0, 0);
+    let mut failures = 0_u32;
+    if let Some((count, failed_at)) = worker.stored_backoff() {
+        failures = count;
+        worker.back_off(failures, failed_at).await;
+    }
+    let mut repeats = 0;
     let mut has_waited = false;
     loop {
         let result = match &worker.job.references {
@@ -78,38 +91,84 @@ pub(super) async fn run(shared: Arc<Shared>, job: Job) {
             sleep(REPEATS.1).await;
             continue;
         }
-        (failures, repeats) = (failures + 1, 0);
-        let (certificate, delay) = (&worker.job.name, retry_delay(failures));
-        tracing::warn!(%certificate, error = %failure, retry_in = ?delay, "failed to order certificate");
-        if let Err(error) = worker.report_failure(&failure).await {
+        repeats = 0;
+        failures = failures.saturating_add(1);
+        if failure.kind == FailureKind::RateLimited {
+            failures = failures.max(LONGEST_BACKOFF);
+        }
+        let certificate = &worker.job.name;
+        let failed_at = clock::now();
+        tracing::warn!(%certificate, error = %failure, retry_in = ?retry_delay(failures), "failed to order certificate");
+        if let Err(error) = worker.report_failure(&failure, failures).await {
             tracing::warn!(%certificate, %error, "failed to store ACME status");
         }
-        sleep(delay).await;
+        worker.back_off(failures, failed_at).await;
     }
 }
 
 impl Worker {
     async fn attempt(&self, references: &References, has_waited: &mut bool) -> Result<(), Failure> {
-        let Job { resource, spec, .. } = &self.job;
-        let tenant = is_tenant(resource).then(|| self.shared.context.tenant_networks.clone());
-        let ca = Ca::new(spec, references.ca_pem.as_deref(), tenant)?;
         let current = self.job.current_certificate();
-        let thumbprint = self.register(&ca, references).await?.thumbprint;
+        let thumbprint = Box::pin(self.register(references)).await?.thumbprint;
         let is_new_thumbprint = self.publish_thumbprint(&thumbprint).await?;
+        Box::pin(self.update_contact(references)).await?;
         if self.pending_order(&thumbprint).is_none() {
-            if let Some(current) = &current {
-                self.wait_for_renewal(&ca, current).await?;
+            if let Some(current) = &current
+                && current.missing(&self.job.spec.dns_names).is_empty()
+            {
+                self.wait_for_renewal(references, current).await?;
             }
-            if is_new_thumbprint || current.is_none() && !*has_waited {
+            if self.dns.is_none() && (is_new_thumbprint || current.is_none() && !*has_waited) {
                 self.wait_for_gateways().await;
                 *has_waited = true;
             }
         }
+        if self.dns.is_some() && self.tenant.is_some() {
+            self.wait_for_permission().await?;
+        }
         let _permit = self.shared.orders.enter(&self.account_id).await;
-        let ordered = timeout(ORDER_TIMEOUT, self.order(&ca, &thumbprint, current)).await;
-        ordered.unwrap_or_else(|_| {
-            Err(FailureKind::Temporary.because("the CA has not completed the order in 3 minutes"))
+        Box::pin(self.order(references, &thumbprint)).await
+    }
+
+    /// A client holds the system's CAs and a connection, so a task that waits has none.
+    fn ca(&self, references: &References) -> Result<Ca, Failure> {
+        Ca::new(
+            &self.job.spec,
+            references.ca_pem.as_deref(),
+            self.tenant.clone(),
+        )
+    }
+
+    /// Gives an existing account the certificate's contact. A new account would need a new external key.
+    async fn update_contact(&self, references: &References) -> Result<(), Failure> {
+        let Some(contact) = &self.job.spec.contact else {
+            return Ok(());
+        };
+        let _permit = self.shared.registrations.enter(&self.account_id).await;
+        let Some(stored) = self
+            .stored_account()
+            .filter(|stored| stored.contact.as_ref() != Some(contact))
+        else {
+            return Ok(());
+        };
+        let account = self.ca(references)?.connect(stored).await?;
+        account
+            .update_contacts(&[ca::mailto(contact).as_str()])
+            .await?;
+        let key = state::account_key(&self.account_id);
+        self.write(|view| {
+            let Some(mut stored) = view
+                .get(&key)
+                .and_then(|stored| state::decode::<StoredAccount>(stored))
+            else {
+                return Vec::new();
+            };
+            stored.contact = Some(contact.clone());
+            state::save(view, &self.shared.context.mode, &key, &stored)
+                .into_iter()
+                .collect()
         })
+        .await
     }
 
     fn stored_account(&self) -> Option<StoredAccount> {
@@ -123,7 +182,7 @@ impl Worker {
     }
 
     /// Returns the account, and creates it if there is none.
-    async fn register(&self, ca: &Ca, references: &References) -> Result<StoredAccount, Failure> {
+    async fn register(&self, references: &References) -> Result<StoredAccount, Failure> {
         let _permit = self.shared.registrations.enter(&self.account_id).await;
         if let Some(account) = self.stored_account() {
             return Ok(account);
@@ -136,7 +195,10 @@ impl Worker {
             .zip(references.mac_key.as_ref());
         let external =
             external.map(|(account, key)| ExternalAccountKey::new(account.key_id.clone(), key));
-        let account = ca.register(external).await?;
+        let account = self
+            .ca(references)?
+            .register(external, self.job.spec.contact.as_deref())
+            .await?;
         let key = state::account_key(&self.account_id);
         self.write(|view| {
             Vec::from_iter(state::save(view, &self.shared.context.mode, &key, &account))
@@ -161,22 +223,36 @@ impl Worker {
         Ok(is_new)
     }
 
-    async fn wait_for_renewal(&self, ca: &Ca, current: &IssuedCertificate) -> Result<(), Failure> {
+    async fn wait_for_renewal(
+        &self,
+        references: &References,
+        current: &IssuedCertificate,
+    ) -> Result<(), Failure> {
         let mut window = None;
         loop {
             let suggestion = async {
-                let account = ca.connect(self.stored_account()?).await.ok()?;
+                let _permit = self.shared.orders.enter(&self.account_id).await;
+                let account = self
+                    .ca(references)
+                    .ok()?
+                    .connect(self.stored_account()?)
+                    .await
+                    .ok()?;
                 ca::renewal_window(&account, current.id.as_ref()?).await
             };
             let mut recheck = RECHECK_INTERVAL;
-            if let Some((suggested, delay)) = suggestion.await {
+            if let Some((suggested, delay)) = Box::pin(suggestion).await {
                 (window, recheck) = (Some(suggested), delay);
             }
             let (time, now) = (current.renewal_time(window.as_ref()), clock::now());
             if time <= now {
                 return Ok(());
             }
-            self.update_status(|status| status.error = None).await?;
+            self.update_status(|status| {
+                status.error = None;
+                status.failures = None;
+            })
+            .await?;
             let next_check = now.checked_add(recheck).unwrap_or(time);
             sleep_until(time.min(next_check)).await;
             if time <= next_check {
@@ -188,105 +264,88 @@ impl Worker {
     /// One failed validation ends an order. A gateway that does not answer must not stop it for good,
     /// because DNS may point to another.
     async fn wait_for_gateways(&self) {
+        if !self.wait_for_status(answers_challenges).await {
+            tracing::info!(certificate = %self.job.name, "ordering although not all gateways have the challenge route");
+        }
+    }
+
+    /// A tenant's DNS credential may reach further than its listeners, so a Gateway must confirm that it
+    /// serves all names with the Secret. With HTTP-01, the gateways enforce this by not answering.
+    async fn wait_for_permission(&self) -> Result<(), Failure> {
+        if self.wait_for_status(is_accepted).await {
+            return Ok(());
+        }
+        Err(Failure::of_field(
+            "dnsNames",
+            "no Gateway confirms that it serves all names with this Secret: add a listener for each name",
+        ))
+    }
+
+    /// Returns whether the status meets a condition before the timeout.
+    async fn wait_for_status(&self, condition: fn(&ObjectStatus, i64) -> bool) -> bool {
         let generation = SourceMeta::of(&self.job.resource).generation;
         let poll = async {
             loop {
                 sleep(GATEWAY_POLL_INTERVAL).await;
                 let status = (self.shared.certificate_status)(&self.job.name);
-                if status.is_some_and(|status| answers_challenges(&status, generation)) {
+                if status.is_some_and(|status| condition(&status, generation)) {
                     return;
                 }
             }
         };
-        if timeout(GATEWAY_TIMEOUT, poll).await.is_err() {
-            tracing::info!(certificate = %self.job.name, "ordering although not all gateways have the challenge route");
+        timeout(GATEWAY_TIMEOUT, poll).await.is_ok()
+    }
+
+    /// Reports why nothing can be ordered, and again when that becomes urgent.
+    async fn report_blocked(&self, cause: &Failure) -> Result<(), Failure> {
+        let block = |status: &mut ACMEStatus| {
+            status.thumbprint = None;
+            status.error = Some(cause.message.clone());
+            status.failures = None;
+        };
+        self.update_status(block).await?;
+        if let Some(stored) = self.job.stored_certificate() {
+            sleep_until(stored.alarm_time()).await;
+            self.update_status(block).await?;
         }
+        Ok(())
     }
 
-    fn pending_order(&self, thumbprint: &str) -> Option<PendingOrder> {
+    /// Returns the failures since the job's input changed, so that a restart does not end their backoff.
+    fn stored_backoff(&self) -> Option<(u32, Timestamp)> {
         let view = self.shared.context.store.view();
-        let stored = view.get(&state::order_key(&self.job.name))?;
-        let is_recent = clock::now().duration_since(stored.modified.time) < MAX_ORDER_AGE;
-        state::decode(stored).filter(|order: &PendingOrder| {
-            is_recent && order.request_id == self.request_id && order.thumbprint == thumbprint
-        })
+        let stored = view.get(&key_of::<ACMEStatus>(&self.job.name))?;
+        if self.job.references.is_err() || stored.modified.revision < self.job.changed {
+            return None;
+        }
+        Some((
+            self.status(&view).failures?,
+            stored.modified.time.min(clock::now()),
+        ))
     }
 
-    /// Continues the pending order or starts one, and stores its certificate.
-    async fn order(
-        &self,
-        ca: &Ca,
-        thumbprint: &str,
-        current: Option<IssuedCertificate>,
-    ) -> Result<(), Failure> {
-        let (Job { name, spec, .. }, mode) = (&self.job, &self.shared.context.mode);
-        let account = self
-            .stored_account()
-            .filter(|account| account.thumbprint == thumbprint);
-        let account =
-            account.ok_or_else(|| FailureKind::Repeatable.because("the account was replaced"))?;
-        let account = ca.connect(account).await?;
-        let order_key = state::order_key(name);
-        let (mut order, key) = if let Some(pending) = self.pending_order(thumbprint) {
-            tracing::info!(certificate = %name, "continuing certificate order");
-            (
-                account.order(pending.url).await?,
-                KeyPair::from_pem(&pending.key_pem)?,
-            )
-        } else {
-            tracing::info!(certificate = %name, "ordering certificate");
-            let order =
-                ca::new_order(&account, spec, current.and_then(|current| current.id)).await?;
-            let key = KeyPair::generate()?;
-            let pending = PendingOrder {
-                request_id: self.request_id.clone(),
-                thumbprint: thumbprint.to_owned(),
-                url: order.url().to_owned(),
-                key_pem: key.serialize_pem(),
-            };
-            self.write(|view| Vec::from_iter(state::save(view, mode, &order_key, &pending)))
-                .await?;
-            (order, key)
-        };
-        let chain = ca::complete(&mut order, &spec.dns_names, &key).await?;
-        let issued = check_chain(&chain, &key, &spec.dns_names, clock::now()).map_err(|cause| {
-            FailureKind::Rejected.because(format!("the certificate from the CA {cause}"))
-        })?;
-        let secret = TLSSecret {
-            certificate: chain,
-            key: key.serialize_pem(),
-        };
-        let not_after = expiry(&issued);
-        // The write ends this task, so it is logged before.
-        tracing::info!(certificate = %name, not_after, "received certificate");
-        self.write(|view| {
-            let status = self.put_status(view, |status| {
-                (status.not_after, status.error) = (Some(not_after.clone()), None)
-            });
-            let changes = [
-                self.job.put_secret(view, mode, &secret),
-                status,
-                delete(view, &order_key),
-            ];
-            changes.into_iter().flatten().collect()
-        })
-        .await
-    }
-
-    async fn report_blocked(&self, cause: &str) -> Result<(), Failure> {
-        self.update_status(|status| {
-            (status.thumbprint, status.error) = (None, Some(cause.to_owned()))
-        })
-        .await
+    /// Waits after `failures` attempts in a row, the last of which failed at `failed_at`.
+    async fn back_off(&self, failures: u32, failed_at: Timestamp) {
+        let mut time = failed_at
+            .checked_add(retry_delay(failures))
+            .unwrap_or(failed_at);
+        if let Some(stored) = self.job.stored_certificate()
+            && let Some(deadline) = stored.next_deadline(failed_at)
+        {
+            time = time.min(deadline);
+        }
+        sleep_until(time).await;
     }
 
     /// Stores the cause, and deletes what cannot be used again.
-    async fn report_failure(&self, failure: &Failure) -> Result<(), Failure> {
+    async fn report_failure(&self, failure: &Failure, failures: u32) -> Result<(), Failure> {
         self.write(|view| {
-            let status =
-                self.put_status(view, |status| status.error = Some(failure.message.clone()));
+            let status = self.put_status(view, |status| {
+                status.error = Some(failure.message.clone());
+                status.failures = Some(failures);
+            });
             let lost = match failure.kind {
-                FailureKind::Repeatable | FailureKind::Temporary => None,
+                FailureKind::Repeatable | FailureKind::Temporary | FailureKind::RateLimited => None,
                 FailureKind::Rejected => delete(view, &state::order_key(&self.job.name)),
                 // Another certificate may have replaced the account already.
                 FailureKind::UnknownAccount => {
@@ -307,13 +366,21 @@ impl Worker {
     /// Returns the stored status if it is about this request, and otherwise an empty one.
     fn status(&self, view: &View) -> ACMEStatus {
         let stored = read::<ACMEStatus>(view, &self.job.name, false);
-        ACMEStatus {
-            request_id: self.request_id.clone(),
-            not_after: self.job.stored_certificate().as_ref().map(expiry),
-            ..stored
-                .filter(|stored| stored.request_id == self.request_id)
-                .unwrap_or_default()
-        }
+        let mut status = stored
+            .filter(|stored| stored.request_id == self.request_id)
+            .unwrap_or_default();
+        status.request_id.clone_from(&self.request_id);
+        self.describe(self.job.stored_certificate().as_ref(), &mut status);
+        status
+    }
+
+    /// Sets the fields that are about the certificate in the Secret.
+    fn describe(&self, certificate: Option<&IssuedCertificate>, status: &mut ACMEStatus) {
+        status.not_after = certificate.map(expiry);
+        status.expires_soon = certificate.is_some_and(|stored| stored.alarm_time() <= clock::now());
+        status.missing_names = certificate
+            .map(|stored| stored.missing(&self.job.spec.dns_names))
+            .unwrap_or_default();
     }
 
     fn put_status(&self, view: &View, edit: impl FnOnce(&mut ACMEStatus)) -> Option<Change> {
@@ -365,6 +432,15 @@ async fn sleep_until(time: Timestamp) {
     {
         sleep(remaining.min(MAX_SLEEP)).await;
     }
+}
+
+/// Returns whether any Gateway has accepted this generation of a certificate.
+fn is_accepted(status: &ObjectStatus, generation: i64) -> bool {
+    status.observed_generation == generation
+        && status
+            .parents
+            .iter()
+            .any(|parent| find(&parent.conditions, ACCEPTED).is_some_and(ApiCondition::holds))
 }
 
 /// Returns whether every gateway of a certificate has the route of its challenges. Until a zone knows

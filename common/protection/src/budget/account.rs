@@ -37,6 +37,14 @@ impl Age {
             key: resource.key.clone(),
         }
     }
+
+    /// Returns the same object, ordered after `other`.
+    pub(super) fn after(&self, other: &Self) -> Self {
+        Self {
+            created: self.created.max(other.created.saturating_add(1)),
+            ..self.clone()
+        }
+    }
 }
 
 /// A hostname on one listener.

@@ -253,9 +253,14 @@ impl<'a> ObjectCharges<'a> {
                 .iter()
                 .any(|policy| policy.restricts && policy.has_exceptions);
         let mut fixed = LISTENER.times(set.listeners.len());
+        let age = Age::new(resource, &self.meta);
         for listener in set.listeners {
+            let has_wildcard = listener.hostname.as_deref().unwrap_or("*").starts_with('*');
             for reference in listener.tls.iter().flat_map(|tls| &tls.certificate_refs) {
                 fixed = fixed.plus(self.certificate(reference));
+                if has_wildcard {
+                    self.add_route_certificates(&first.gateway, &age, &reference.name);
+                }
             }
             // The routes of other namespaces are not in this account, and may be protected.
             let from = listener
@@ -266,17 +271,35 @@ impl<'a> ObjectCharges<'a> {
         let charge = Charge {
             fixed,
             closed: is_protected.then(GatewayCost::default),
-            ..Charge::new(
-                Age::new(resource, &self.meta),
-                resource.key.clone(),
-                hosts(&listeners, &[]),
-            )
+            ..Charge::new(age, resource.key.clone(), hosts(&listeners, &[]))
         };
         self.add(
             &first.gateway,
             charge,
             policies.into_iter().map(|policy| (policy, 1)).collect(),
         );
+    }
+
+    /// Charges the certificates that `routeHostnames` adds to a listener of `set` that refers to `secret`.
+    /// Each pays for itself, so that one hostname too many does not reject the ListenerSet.
+    fn add_route_certificates(&mut self, gateway: &ResourceKey, set: &Age, secret: &str) {
+        let index = self.index;
+        let name = NamespacedName::new(&self.meta.name.namespace, secret).resource_name();
+        let target = ResourceKey::new("TLSSecret", "", &name);
+        for certificate in index.policies_of(&target) {
+            self.inputs.extend(certificate.data.iter().map(written_key));
+            let bytes: usize = certificate
+                .data
+                .iter()
+                .map(|key| index.data_bytes(key))
+                .sum();
+            let charges = self.by_gateway.entry(gateway.clone()).or_default();
+            charges.push(Charge {
+                fixed: CERTIFICATE.plus(TEXT.times(bytes)),
+                ..Charge::new(certificate.age.after(set), set.key.clone(), Arc::default())
+            });
+        }
+        self.inputs.insert(target);
     }
 
     fn certificate(&mut self, reference: &api::ObjectRef) -> GatewayCost {

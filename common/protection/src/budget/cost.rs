@@ -12,6 +12,7 @@ use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, Unkno
 use torii_resource::http_match::{PathMatch, ValueMatch};
 use torii_resource::{JsonKind as _, Resource, ResourceKey, re2};
 
+use super::ACME_CERTIFICATE;
 use super::account::Age;
 use crate::route::gateway_api::or_any;
 
@@ -285,7 +286,8 @@ fn of_aliases(filter: &api::Filter) -> GatewayCost {
     )
 }
 
-/// The cost of an edge policy, and where it applies.
+/// The cost of an edge policy, and where it applies. The ACMECertificate of a route is charged likewise: its
+/// target is the Secret that listeners refer to, and its data is the one that it writes.
 #[derive(Debug, PartialEq)]
 pub(super) struct PolicyCost {
     pub(super) age: Age,
@@ -314,6 +316,18 @@ impl PolicyCost {
             restricts: edge::is_restriction(kind),
             has_exceptions: false,
         };
+        if kind == ACME_CERTIFICATE {
+            if let Ok(spec) = edge::ACMECertificate::decode(&resource.spec)
+                && spec.for_routes
+            {
+                let name = NamespacedName::new(&meta.name.namespace, &spec.secret_name);
+                let target = ResourceKey::new("TLSSecret", "", &name.resource_name());
+                cost.targets.push((target, None));
+                cost.data
+                    .push(stored_key("TLSSecret", &spec.written_secret(), meta));
+            }
+            return cost;
+        }
         let fields: Value = serde_json::from_slice(&resource.spec).unwrap_or_default();
         for (name, value) in fields.as_object().into_iter().flatten() {
             match name.as_str() {

@@ -1,20 +1,37 @@
 //! ACMECertificate, and the state of its orders that zones need.
 
+pub(super) mod dns01;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::values::secure_url;
 use super::{KeyRef, NameRef};
+use crate::gateway_api::status::{ApiCondition, ApiConditionStatus, ISSUED};
 use crate::gateway_api::{Listener, descriptor};
+use crate::hostname::covers;
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor};
 use crate::name::is_subdomain;
 use crate::validation::{FieldChecker, check_spec};
 use crate::violation::Violations;
+use dns01::Dns01;
 
 /// The TLS option of a listener that orders its certificate. The value is a directory, as in
 /// [`ACMECertificate::directory`]. Setting it accepts the terms of that CA.
 pub const ACME_OPTION: &str = "torii.io/acme";
+/// Sets [`ACMECertificate::contact`].
+const CONTACT_OPTION: &str = "torii.io/acme-contact";
+/// Sets [`ACMECertificate::route_hostnames`], separated by commas.
+const HOSTNAMES_OPTION: &str = "torii.io/acme-hostnames";
+
+/// Returns whether all TLS options of a listener, given by their names, have an effect.
+pub fn has_only_acme_options<'a>(names: impl Iterator<Item = &'a String>) -> bool {
+    let names: Vec<_> = names.map(String::as_str).collect();
+    let known = [ACME_OPTION, CONTACT_OPTION, HOSTNAMES_OPTION];
+    names.is_empty()
+        || names.contains(&ACME_OPTION) && names.iter().all(|name| known.contains(name))
+}
 
 const DIRECTORIES: [(&str, &str); 2] = [
     (
@@ -27,13 +44,24 @@ const DIRECTORIES: [(&str, &str); 2] = [
     ),
 ];
 
-/// Orders and renews a certificate with ACME's HTTP-01 challenge. The gateways whose listeners use the
-/// Secret answer the challenge on their HTTP listeners, which must be reachable on port 80.
+/// Orders and renews a certificate with ACME. Without `dns01`, the gateways whose listeners use the
+/// Secret answer the HTTP-01 challenge on their HTTP listeners, which must be reachable on port 80.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ACMECertificate {
-    /// The hostnames, without wildcards. Required.
+    /// The hostnames. A wildcard needs `dns01`. May be empty only with `routeHostnames`.
     pub dns_names: Vec<String>,
+    /// Orders one more certificate for each hostname of a route that matches an entry: a name, `*.DOMAIN`
+    /// or `*`. The route must be on an HTTPS listener in this namespace that refers to `secretName`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub route_hostnames: Vec<String>,
+    /// How many certificates `routeHostnames` orders for the routes of each other namespace. Defaults to 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_hostnames_per_namespace: Option<u32>,
+    /// Torii sets this on the certificates that it creates for `routeHostnames`. Each writes a Secret of its
+    /// own, which the listeners that refer to `secretName` serve. Defaults to false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub for_routes: bool,
     /// The TLS Secret to write, in the same namespace. A Secret that Torii did not create is never
     /// changed. Required.
     pub secret_name: String,
@@ -45,6 +73,12 @@ pub struct ACMECertificate {
     pub directory: Option<String>,
     /// Must be true, to accept the CA's terms of service. Required.
     pub accept_terms: bool,
+    /// The email address of the account at the CA, which the certificates of a namespace share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contact: Option<String>,
+    /// Proves the names with DNS records, for wildcards and for hosts that the CA cannot reach.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns01: Option<Dns01>,
     /// A profile that the CA offers, such as `shortlived`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
@@ -72,6 +106,22 @@ pub(super) fn digest(value: &impl Serialize) -> String {
     hash.to_hex()[..32].to_owned()
 }
 
+fn is_dns_name(name: &str) -> bool {
+    name.len() <= 253 && is_subdomain(name) && name.parse::<std::net::IpAddr>().is_err()
+}
+
+/// RFC 8555 §7.3 allows one address, without header fields.
+fn is_email_address(text: &str) -> bool {
+    let Some((user, domain)) = text.split_once('@') else {
+        return false;
+    };
+    (1..=64).contains(&user.len())
+        && user
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ".+-_'=".contains(c))
+        && is_dns_name(&domain.to_ascii_lowercase())
+}
+
 impl ACMECertificate {
     /// Returns what a listener's [`ACME_OPTION`] asks for, or `None` if it has none.
     ///
@@ -89,16 +139,33 @@ impl ACMECertificate {
         if secret.namespace.is_some() {
             return Some(Err("writes the Secret in the same namespace: remove the namespace from certificateRefs".to_owned()));
         }
-        let Some(hostname) = listener.hostname.clone() else {
-            return Some(Err("needs a listener with a hostname".to_owned()));
-        };
-        let certificate = Self {
-            dns_names: vec![hostname],
+        let mut certificate = Self {
             secret_name: secret.name.clone(),
             directory: Some(directory.clone()),
             accept_terms: true,
+            contact: tls.options.get(CONTACT_OPTION).cloned(),
             ..Self::default()
         };
+        let hostname = listener.hostname.as_deref().unwrap_or("*");
+        match (tls.options.get(HOSTNAMES_OPTION), hostname.starts_with('*')) {
+            (None, false) => certificate.dns_names.push(hostname.to_owned()),
+            (Some(allowed), true) if listener.protocol == "HTTPS" => {
+                certificate.route_hostnames = allowed
+                    .split(',')
+                    .map(|name| name.trim().to_owned())
+                    .collect();
+            }
+            (None, true) => {
+                return Some(Err(format!(
+                    "needs a listener with an exact hostname: add the option {HOSTNAMES_OPTION} to order certificates for the hostnames of routes, or write an ACMECertificate with dns01 for a wildcard"
+                )));
+            }
+            (Some(_), _) => {
+                return Some(Err(format!(
+                    "{HOSTNAMES_OPTION} needs an HTTPS listener with a wildcard or no hostname: remove it"
+                )));
+            }
+        }
         Some(match certificate.violations().iter().next() {
             Some(violation) => Err(format!(
                 "would create an invalid ACMECertificate: {violation}"
@@ -116,10 +183,53 @@ impl ACMECertificate {
         if spec.mesh.is_some() && super::is_tenant(resource) {
             return Err("spec.mesh: only an administrator of all MeshGateways may write a mesh's Secret: remove it".to_owned());
         }
+        let has_webhook = spec.dns01.as_ref().is_some_and(|dns| dns.webhook.is_some());
+        if has_webhook && super::is_tenant(resource) {
+            return Err("spec.dns01.webhook: only an administrator of all MeshGateways may use a webhook: use rfc2136, or ask an administrator to order the certificate".to_owned());
+        }
         match spec.violations().iter().next() {
             Some(violation) => Err(violation.to_string()),
             None => Ok(spec),
         }
+    }
+
+    /// Returns the certificate that `routeHostnames` orders for the normalized hostname of a route. There
+    /// is none for a wildcard, or for a name that `dnsNames` covers.
+    pub fn for_route(&self, hostname: &str) -> Option<Self> {
+        let parent = hostname.split_once('.').map_or("", |(_, parent)| parent);
+        let is_listed = self
+            .dns_names
+            .iter()
+            .any(|name| name == hostname || name.strip_prefix("*.") == Some(parent));
+        let is_allowed = self
+            .route_hostnames
+            .iter()
+            .any(|allowed| covers(allowed, hostname));
+        (is_allowed && !is_listed && is_dns_name(hostname)).then(|| Self {
+            dns_names: vec![hostname.to_owned()],
+            route_hostnames: Vec::new(),
+            max_hostnames_per_namespace: None,
+            for_routes: true,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the only name of a certificate with `forRoutes`.
+    pub fn route_hostname(&self) -> Option<&str> {
+        match &self.dns_names[..] {
+            [hostname] if self.for_routes => Some(hostname.as_str()),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the Secret that gets the certificate.
+    pub fn written_secret(&self) -> String {
+        let Some(hostname) = self.route_hostname() else {
+            return self.secret_name.clone();
+        };
+        // The name must fit a label.
+        let prefix = hostname.get(..46).unwrap_or(hostname).trim_end_matches('.');
+        format!("{prefix}-{}", &digest(&(&self.secret_name, hostname))[..16])
     }
 
     /// Returns the URL of the directory.
@@ -158,19 +268,60 @@ impl ACMECertificate {
     }
 
     fn check(&self, checker: &mut FieldChecker<'_>) {
-        checker.entries("dnsNames", &self.dns_names, 1, |name, checker| {
-            if name.starts_with('*') {
+        let min_names = usize::from(self.route_hostnames.is_empty());
+        checker.entries("dnsNames", &self.dns_names, min_names, |name, checker| {
+            let domain = name.strip_prefix("*.");
+            if domain.is_some() && self.dns01.is_none() {
                 checker.reject(
                     "",
-                    "cannot be a wildcard, which needs the DNS-01 challenge: list each name",
+                    "is a wildcard, which needs the DNS-01 challenge: set dns01, or list each name",
                 );
             } else {
-                let is_valid = name.len() <= 253
-                    && is_subdomain(name)
-                    && name.parse::<std::net::IpAddr>().is_err();
-                checker.reject_if(!is_valid, "", "must be a DNS name in lowercase");
+                checker.reject_if(
+                    !is_dns_name(domain.unwrap_or(name)),
+                    "",
+                    "must be a DNS name in lowercase",
+                );
             }
         });
+        checker.entries(
+            "routeHostnames",
+            &self.route_hostnames,
+            0,
+            |name, checker| {
+                let is_valid = name == "*" || is_dns_name(name.strip_prefix("*.").unwrap_or(name));
+                checker.reject_if(
+                    !is_valid,
+                    "",
+                    "must be a DNS name in lowercase, *.DOMAIN or *",
+                );
+            },
+        );
+        let has_routes = !self.route_hostnames.is_empty();
+        checker.reject_if(
+            has_routes && self.mesh.is_some(),
+            "routeHostnames",
+            "is not supported for a MeshGateway: list the names in dnsNames",
+        );
+        checker.reject_if(
+            !has_routes && self.max_hostnames_per_namespace.is_some(),
+            "maxHostnamesPerNamespace",
+            "needs routeHostnames",
+        );
+        let has_one_name = self.route_hostname().is_some_and(is_dns_name);
+        checker.reject_if(
+            self.for_routes && (!has_one_name || has_routes || self.mesh.is_some()),
+            "forRoutes",
+            "is set by Torii: use routeHostnames",
+        );
+        checker.optional("contact", self.contact.as_deref(), |contact, checker| {
+            checker.reject_if(
+                !is_email_address(contact),
+                "",
+                "must be one email address, such as ops@example.com",
+            );
+        });
+        checker.optional("dns01", self.dns01.as_ref(), Dns01::check);
         let is_name = self.secret_name.len() <= 253 && is_subdomain(&self.secret_name);
         checker.reject_if(!is_name, "secretName", "must be the name of a Secret");
         checker.reject_if_some(
@@ -226,6 +377,53 @@ pub struct ACMEStatus {
     /// Why the last attempt failed. It is repeated until it succeeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// How many attempts in a row have failed, which decides the delay until the next.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<u32>,
+    /// The entries of `dnsNames` that the certificate in the Secret lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_names: Vec<String>,
+    /// Whether the certificate in the Secret had at most a fifth of its lifetime left at the last attempt.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expires_soon: bool,
+}
+
+impl ACMEStatus {
+    /// Returns the condition `torii.io/Issued`.
+    pub fn condition(&self) -> ApiCondition {
+        let pending = |message: &str| ApiCondition {
+            status: ApiConditionStatus::Unknown,
+            ..ApiCondition::new(ISSUED, false, "Pending", message)
+        };
+        let missing = self.missing_names.join(", ");
+        let (reason, message) = match (&self.not_after, &self.error) {
+            (Some(time), None) if missing.is_empty() => {
+                return ApiCondition::new(
+                    ISSUED,
+                    true,
+                    "Issued",
+                    format!("the certificate expires at {time}"),
+                );
+            }
+            (_, None) => return pending("the certificate is being ordered"),
+            (None, Some(cause)) => ("OrderFailed", cause.clone()),
+            (Some(time), Some(cause)) if self.expires_soon => (
+                "ExpiresSoon",
+                format!(
+                    "the certificate is valid only until {time}, and cannot be renewed: {cause}"
+                ),
+            ),
+            (Some(time), Some(cause)) if missing.is_empty() => (
+                "RenewalFailed",
+                format!("the certificate that expires at {time} stays in use: {cause}"),
+            ),
+            (Some(time), Some(cause)) => (
+                "NamesMissing",
+                format!("the certificate that expires at {time} lacks {missing}: {cause}"),
+            ),
+        };
+        ApiCondition::new(ISSUED, false, reason, message)
+    }
 }
 
 impl JsonKind for ACMEStatus {

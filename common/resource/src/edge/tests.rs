@@ -82,6 +82,12 @@ HTTPRouteFilter spec.pathRewrite.substitution {pathRewrite: {pattern: '(a)', sub
 HTTPRouteFilter spec.pathRewrite.substitution {pathRewrite: {pattern: '(a)', substitution: '/\2'}}
 SessionPersistencePolicy spec.sessionName {sessionName: 'a;b'}
 ACMECertificate spec.dnsNames[0] {dnsNames: ['*.example'], secretName: a, acceptTerms: true}
+ACMECertificate spec.contact {dnsNames: [a.example], secretName: a, acceptTerms: true, contact: 'a@b.example,c@d.example'}
+ACMECertificate spec.dns01 {dnsNames: [a.example], secretName: a, acceptTerms: true, dns01: {}}
+ACMECertificate spec.dns01.rfc2136.server {dnsNames: [a.example], secretName: a, acceptTerms: true, dns01: {rfc2136: {server: 'a:b', keyName: a, secretRef: {name: a}}}}
+ACMECertificate spec.dns01.webhook.url {dnsNames: [a.example], secretName: a, acceptTerms: true, dns01: {webhook: {url: 'http://a.example', secretRef: {name: a}}}}
+ACMECertificate spec.routeHostnames[0] {dnsNames: [a.example], secretName: a, acceptTerms: true, routeHostnames: ['a.*']}
+ACMECertificate spec.routeHostnames {dnsNames: [a.example], secretName: a, acceptTerms: true, routeHostnames: ['*'], mesh: default}
 ACMECertificate spec.acceptTerms {dnsNames: [a.example], secretName: a}";
 
 fn admit(kind: &str, spec: &str) -> Result<(), Violations> {

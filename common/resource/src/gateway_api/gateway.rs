@@ -110,7 +110,8 @@ pub struct ListenerTls {
     pub mode: Option<String>,
     /// Secrets of type `kubernetes.io/tls`.
     pub certificate_refs: Vec<ObjectRef>,
-    /// Torii defines `torii.io/acme`, which orders the certificate. Others have no effect.
+    /// Torii defines `torii.io/acme`, which orders the certificate, and with it `torii.io/acme-contact`
+    /// and `torii.io/acme-hostnames`. Others have no effect.
     pub options: BTreeMap<String, String>,
 }
 

@@ -83,6 +83,11 @@ fn conditions_decide_whether_a_wait_ends_and_how() {
         ),
         (
             "team/edge",
+            fault(ISSUED, "ExpiresSoon"),
+            (NotServed, false, true),
+        ),
+        (
+            "team/edge",
             fault(ISSUED, "RenewalFailed"),
             (Served, true, true),
         ),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use torii_resource::edge::RetainedMatches;
+use torii_resource::edge::{ACMECertificate, RetainedMatches};
 use torii_resource::gateway_api::{EDGE_KINDS, MESH_GROUP, NamespacedName, SourceMeta};
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
@@ -151,6 +151,15 @@ impl EdgePlacement {
                 .map(Ancestor::Gateway)
                 .collect()
         };
+        if let Ok(spec) = ACMECertificate::decode(&certificate.spec)
+            && spec.mesh.is_none()
+            && spec.route_hostname().is_some()
+        {
+            let namespace = SourceMeta::of(certificate).name.namespace;
+            let secret = NamespacedName::new(&namespace, &spec.written_secret());
+            let key = ResourceKey::new("TLSSecret", "", &secret.resource_name());
+            self.ancestors.insert(key, ancestors.clone());
+        }
         let status = ResourceKey::new("ACMEStatus", "", &certificate.key.name);
         self.ancestors.insert(status, ancestors.clone());
         self.ancestors.insert(certificate.key.clone(), ancestors);

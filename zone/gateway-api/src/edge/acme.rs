@@ -1,18 +1,19 @@
 //! Decides which ACME challenges a gateway answers, and what the status says about an order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::edge::{Challenge, Challenges};
 use torii_resource::ResourceKey;
 use torii_resource::edge::{ACMECertificate, ACMEStatus};
-use torii_resource::gateway_api::NamespacedName;
-use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ISSUED};
-use torii_resource::hostname::{covers, specificity};
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
+use torii_resource::gateway_api::{NamespacedName, SourceMeta};
+use torii_resource::hostname::covers;
+use torii_resource::wildcard::best_match;
 
 use crate::dependencies::ResolverInput;
 use crate::gateway::GatewayListeners;
-use crate::model::ListenerProtocol;
+use crate::model::{ListenerProtocol, ResolvedCertificate};
 use crate::objects::{ApiObject, ApiObjects};
 use crate::reference::{ApiFailure, ObjectReader};
 
@@ -29,8 +30,11 @@ impl ApiObjects {
         (state.request_id == certificate.spec.as_ref().ok()?.request_id()).then_some(state)
     }
 
-    /// Returns the answer to a certificate's challenges, once it has an account.
+    /// Returns the answer to a certificate's HTTP-01 challenges, once it has an account.
     pub(crate) fn challenge(&self, certificate: &CertificateObject) -> Option<Challenge> {
+        if certificate.spec.as_ref().ok()?.dns01.is_some() {
+            return None;
+        }
         let thumbprint = self.acme_state(certificate)?.thumbprint.as_deref()?;
         // It becomes part of a format string.
         let is_valid = thumbprint
@@ -52,6 +56,17 @@ impl ApiObjects {
         if let Err(cause) = &certificate.spec {
             return vec![ApiFailure::new("Invalid", cause).condition(ACCEPTED)];
         }
+        if let Some(cause) = self.budgets.policy_rejection(&certificate.meta.key) {
+            return vec![ApiFailure::over_budget(&cause).condition(ACCEPTED)];
+        }
+        if certificate
+            .spec
+            .as_ref()
+            .is_ok_and(|spec| spec.dns_names.is_empty())
+        {
+            // The certificate of each route has its own status.
+            return vec![ApiCondition::ok(ACCEPTED)];
+        }
         let state = self.acme_state(certificate).cloned().unwrap_or_default();
         let accepted = match (unanswered, &state.thumbprint, &state.error) {
             (Some(why), ..) => why.condition(ACCEPTED),
@@ -60,25 +75,7 @@ impl ApiObjects {
             }
             (None, ..) => ApiCondition::ok(ACCEPTED),
         };
-        let issued = match (state.not_after, state.error) {
-            (None, None) => {
-                ApiFailure::pending("the certificate is being ordered").condition(ISSUED)
-            }
-            (None, Some(cause)) => ApiCondition::new(ISSUED, false, "OrderFailed", cause),
-            (Some(time), None) => ApiCondition::new(
-                ISSUED,
-                true,
-                "Issued",
-                format!("the certificate expires at {time}"),
-            ),
-            (Some(time), Some(cause)) => ApiCondition::new(
-                ISSUED,
-                false,
-                "RenewalFailed",
-                format!("the certificate that expires at {time} stays in use: {cause}"),
-            ),
-        };
-        vec![accepted, issued]
+        vec![accepted, state.condition()]
     }
 }
 
@@ -115,26 +112,88 @@ impl<'a> ObjectReader<'a> {
         let pending = ApiFailure::pending(format!(
             "the certificate for Secret {secret} is being ordered"
         ));
-        let Some(certificate) = self.certificates_for(secret, from_global).first().copied() else {
+        let certificates = self.certificates_for(secret, from_global);
+        if certificates.is_empty() {
             return has_option.then_some(pending);
+        }
+        let Some(writer) = certificates.iter().find(|found| writes_secret_name(found)) else {
+            return Some(ApiFailure::pending(
+                "no hostname of a route has a certificate yet: add a route, or see `torii get acmecertificates`",
+            ));
         };
-        Some(
-            match self
-                .objects
-                .acme_state(certificate)
-                .and_then(|state| state.error.as_ref())
-            {
-                Some(cause) => ApiFailure::new(
-                    "InvalidCertificateRef",
-                    format!(
-                        "ACMECertificate {} has not written Secret {secret}: {cause}",
-                        certificate.meta.name
-                    ),
-                ),
-                None => pending,
-            },
-        )
+        if self
+            .objects
+            .acme_state(writer)
+            .is_none_or(|state| state.error.is_none())
+        {
+            return Some(pending);
+        }
+        let name = &writer.meta.name;
+        let message =
+            format!("ACMECertificate {name} has not written Secret {secret}: see its status");
+        Some(ApiFailure::new("InvalidCertificateRef", message).caused_by("ACMECertificate", name))
     }
+
+    /// Returns what `routeHostnames` has ordered for the listener of `owner` that has the wildcard
+    /// `hostname` and refers to `secret`.
+    pub(crate) fn route_certificates(
+        &mut self,
+        owner: &SourceMeta,
+        secret: &NamespacedName,
+        hostname: &str,
+    ) -> RouteCertificates {
+        let mut found = RouteCertificates::default();
+        for order in self.certificates_for(secret, owner.is_global) {
+            found.expects_secret |= writes_secret_name(order);
+            let Ok(spec) = &order.spec else {
+                continue;
+            };
+            found.allowed.extend_from_slice(&spec.route_hostnames);
+            let Some(server_name) = spec.route_hostname().filter(|name| covers(hostname, name))
+            else {
+                continue;
+            };
+            let key = &order.meta.key;
+            self.inputs.insert(ResolverInput::Policy(key.clone()));
+            if self.objects.budgets.policy_rejection(key).is_some() {
+                continue;
+            }
+            let name = NamespacedName::new(&secret.namespace, &spec.written_secret());
+            self.depend_on("TLSSecret", &name);
+            let Some(stored) = self.objects.secrets.written_with(&name, &order.meta) else {
+                continue;
+            };
+            let parsed = &stored.spec.server;
+            if let (Ok(certificate), _) | (_, Some(certificate)) =
+                (&parsed.current, &parsed.previous)
+            {
+                found.issued.push(Arc::new(ResolvedCertificate {
+                    source: stored.field("spec"),
+                    secret: name,
+                    certificate: certificate.clone(),
+                    server_name: Some(server_name.into()),
+                }));
+            }
+        }
+        found
+    }
+}
+
+/// The certificates for the hostnames of one listener's routes.
+#[derive(Debug, Default)]
+pub(crate) struct RouteCertificates {
+    /// The entries of `routeHostnames`.
+    pub(crate) allowed: Vec<String>,
+    pub(crate) issued: Vec<Arc<ResolvedCertificate>>,
+    /// Whether the Secret that the listener refers to is ordered too.
+    pub(crate) expects_secret: bool,
+}
+
+fn writes_secret_name(certificate: &CertificateObject) -> bool {
+    certificate
+        .spec
+        .as_ref()
+        .is_ok_and(|spec| !spec.for_routes && !spec.dns_names.is_empty())
 }
 
 /// The challenges that one Gateway answers.
@@ -158,56 +217,70 @@ impl GatewayChallenges {
         let accepted: Vec<_> = owned
             .filter_map(|(owner, listener)| Some((owner, listener, listener.accepted()?)))
             .collect();
-        let serving = |name: &str, is_tls: bool| {
-            let matching = accepted.iter().filter(|(.., own)| {
-                covers(&own.hostname, name)
-                    && if is_tls {
-                        own.protocol.is_tls()
-                    } else {
-                        own.protocol == ListenerProtocol::Http
+        let mut tls_hostnames = BTreeSet::new();
+        let mut http_hostnames = BTreeSet::new();
+        // Each certificate with the hostnames of the listeners that use it, in the order of the listeners.
+        let mut certificates = Vec::new();
+        let mut users: BTreeMap<&ResourceKey, BTreeSet<&str>> = BTreeMap::new();
+        for (owner, listener, resolved) in accepted {
+            if resolved.protocol.is_tls() {
+                tls_hostnames.insert(&*resolved.hostname);
+            } else if resolved.protocol == ListenerProtocol::Http {
+                http_hostnames.insert(&*resolved.hostname);
+            }
+            for secret in &listener.secrets {
+                for certificate in reader.certificates_for(secret, owner.meta.is_global) {
+                    let hostnames = users.entry(&certificate.meta.key).or_default();
+                    if hostnames.is_empty() {
+                        certificates.push(certificate);
                     }
-            });
-            matching
-                .min_by_key(|(.., own)| specificity(&own.hostname))
-                .map(|(.., own)| own.hostname.clone())
-        };
+                    hostnames.insert(&*resolved.hostname);
+                }
+            }
+        }
+        let gateway_name = &gateway.gateway.meta.name;
         let mut challenges = Self::default();
-        for (owner, listener, own) in &accepted {
-            let certificates = listener
-                .secrets
-                .iter()
-                .flat_map(|secret| reader.certificates_for(secret, owner.meta.is_global));
-            for certificate in certificates.collect::<Vec<_>>() {
-                let mut failure = None;
-                let names = certificate.spec.iter().flat_map(|spec| &spec.dns_names);
-                for name in names.filter(|name| serving(name, true).as_ref() == Some(&own.hostname))
-                {
-                    if serving(name, false).is_none() {
+        for certificate in certificates {
+            let (Ok(spec), Some(hostnames)) = (&certificate.spec, users.get(&certificate.meta.key))
+            else {
+                continue;
+            };
+            let mut failure = None;
+            for name in &spec.dns_names {
+                let is_served = best_match(name, &tls_hostnames)
+                    .is_some_and(|hostname| hostnames.contains(hostname));
+                // No gateway takes part in DNS-01, so the controller waits for this verdict.
+                if !is_served && spec.dns01.is_some() && certificate.meta.is_tenant {
+                    let message = format!(
+                        "spec.dnsNames: Gateway {gateway_name} does not serve {name} with this Secret: add a listener for it, or remove the name"
+                    );
+                    failure = Some(ApiFailure::new("NameNotServed", message));
+                }
+                if !is_served || spec.dns01.is_some() {
+                    continue;
+                }
+                if best_match(name, &http_hostnames).is_none() {
+                    let message = format!(
+                        "Gateway {gateway_name} has no HTTP listener for {name}, which the challenge needs: add one on port 80"
+                    );
+                    failure = Some(ApiFailure::new("NoHTTPListener", message));
+                } else if let Some(challenge) = reader.objects.challenge(certificate) {
+                    let first = challenges
+                        .answered
+                        .entry(name.as_str().into())
+                        .or_insert_with(|| challenge.clone());
+                    if first.thumbprint != challenge.thumbprint {
                         let message = format!(
-                            "Gateway {} has no HTTP listener for {name}, which the challenge needs: add one on port 80",
-                            gateway.gateway.meta.name
+                            "{} also orders {name}, with another account: use one certificate",
+                            first.source.resource
                         );
-                        failure = Some(ApiFailure::new("NoHTTPListener", message));
-                    } else if let Some(challenge) = reader.objects.challenge(certificate) {
-                        let first = challenges
-                            .answered
-                            .entry(name.as_str().into())
-                            .or_insert_with(|| challenge.clone());
-                        if first.thumbprint != challenge.thumbprint {
-                            let message = format!(
-                                "{} also orders {name}, with another account: use one certificate",
-                                first.source.resource
-                            );
-                            failure = Some(ApiFailure::new("Conflicted", message));
-                        }
+                        failure = Some(ApiFailure::new("Conflicted", message));
                     }
                 }
-                let known = challenges
-                    .certificates
-                    .entry(certificate.meta.key.clone())
-                    .or_default();
-                *known = known.take().or(failure);
             }
+            challenges
+                .certificates
+                .insert(certificate.meta.key.clone(), failure);
         }
         challenges
     }

@@ -8,6 +8,7 @@ use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
 
 use super::GatewayResolver;
+use crate::dependencies::ResolverInput;
 use crate::model::{ResolvedRoute, ResolvedRule, RouteKind};
 use crate::reference::ApiFailure;
 use crate::route::{ListenerKey, ParentAttachment};
@@ -91,6 +92,10 @@ impl GatewayResolver {
                 self.route_inputs.dirty.insert(key);
             } else if key.kind.as_str() == "ListenerSet" {
                 self.gateway_inputs.dirty.extend(name_of(&gateway));
+            } else if key.kind.as_str() == "ACMECertificate" {
+                self.gateway_inputs
+                    .invalidate(&ResolverInput::Policy(key.clone()));
+                self.dirty_statuses.insert(key);
             } else {
                 self.edge_inputs.dirty.insert(key);
             }

@@ -2,6 +2,7 @@
 
 use torii_gateway_api::ResolvedRoute;
 use torii_ir::PathMatch;
+use torii_resource::edge::ACMECertificate;
 use torii_resource::gateway_api::budget::GatewayCost;
 use torii_resource::gateway_api::status::{ACCEPTED, BUDGET_VALID, find};
 
@@ -197,6 +198,33 @@ fn listener_set_over_budget_keeps_hostname_only_if_protected() {
         assert_eq!(&*closed.hostname, "b.com");
         assert!(closed.routes.is_empty());
     }
+}
+
+#[test]
+fn certificates_of_routes_count_for_listener_set() {
+    let mut zone = with_budget("certificates", "2");
+    zone.put(
+        "ListenerSet shop/sites 1",
+        "parentRef: {name: edge, namespace: infra}\nlisteners: [{name: web, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}]",
+    );
+    let pair = serde_json::json!({
+        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+    });
+    let newer = "ACMECertificate shop/b 3";
+    for (id, hostname) in [("ACMECertificate shop/a 2", "a.com"), (newer, "b.com")] {
+        let text = format!(
+            "{{dnsNames: [{hostname}], secretName: tls, forRoutes: true, acceptTerms: true}}"
+        );
+        let spec: ACMECertificate = serde_saphyr::from_str(&text).unwrap();
+        let secret = format!("TLSSecret shop/{}", spec.written_secret());
+        zone.put(id, &text).put(&secret, &pair.to_string());
+    }
+    assert_eq!(reason(&zone, newer), EXCEEDED);
+    assert_eq!(zone.edge().listeners[1].certificates.len(), 1);
+    set_budget(&mut zone, "certificates", "3");
+    assert_ne!(reason(&zone, newer), EXCEEDED);
+    assert_eq!(zone.edge().listeners[1].certificates.len(), 2);
 }
 
 #[test]

@@ -280,3 +280,70 @@ fn challenge_is_answered_only_for_name_that_listener_with_secret_serves() {
     zone.put("Gateway infra/edge", &gateway(&https("bank.example")));
     assert_eq!(zone.condition(id, ACCEPTED).reason, "NoHTTPListener");
 }
+
+const ANY_HTTPS: &str =
+    "{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}";
+
+#[test]
+fn dns_challenge_of_tenant_needs_listener_for_each_name() {
+    let dns = "tls, dns01: {rfc2136: {server: ns.example, keyName: a, secretRef: {name: a}}}";
+    let bank = "{name: bank, port: 443, protocol: HTTPS, hostname: bank.example, tls: {certificateRefs: [{name: bank}]}}";
+    for (id, names, reason) in [
+        (
+            "ACMECertificate infra/tls tenant",
+            "'*.shop.example'",
+            "Accepted",
+        ),
+        (
+            "ACMECertificate infra/tls tenant",
+            "shop.example, bank.example",
+            "NameNotServed",
+        ),
+        (
+            "ACMECertificate infra/tls",
+            "shop.example, bank.example",
+            "Accepted",
+        ),
+    ] {
+        let (certificate, state) = order(names, dns, "thumbprint: a");
+        let mut zone = Zone::default();
+        zone.put(
+            "Gateway infra/edge",
+            &format!("listeners: [{ANY_HTTPS}, {bank}]"),
+        )
+        .put(id, &certificate)
+        .put("ACMEStatus infra/tls", &state);
+        assert_eq!(zone.condition(id, ACCEPTED).reason, reason, "{id} {names}");
+    }
+}
+
+#[test]
+fn listener_serves_certificate_of_route_once_issued() {
+    let (certificate, state) = order("shop.example", "tls, forRoutes: true", "thumbprint: a");
+    let spec: ACMECertificate = serde_saphyr::from_str(&certificate).unwrap();
+    let mut zone = Zone::default();
+    zone.put(
+        "Gateway infra/edge",
+        &format!("listeners: [{HTTP}, {ANY_HTTPS}]"),
+    )
+    .put("ACMECertificate infra/shop", &certificate)
+    .put("ACMEStatus infra/shop", &state);
+    assert!(zone.edge().challenges.contains_key("shop.example"));
+    assert_eq!(zone.edge().listeners.len(), 1);
+    let pair = serde_json::json!({
+        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+    });
+    zone.put(
+        &format!("TLSSecret infra/{}", spec.written_secret()),
+        &pair.to_string(),
+    );
+    assert_eq!(
+        zone.edge().listeners[1].certificates[0]
+            .server_name
+            .as_deref(),
+        Some("shop.example")
+    );
+    zone.remove("ACMECertificate infra/shop");
+    assert_eq!(zone.edge().listeners.len(), 1);
+}

@@ -1,5 +1,6 @@
 //! The parts of a gateway that can be tried and withheld one by one, and what stands in for each.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_ir::{self as ir, Action, HttpMatch, HttpPolicies, PathMatch, Source, ValueMatch};
@@ -245,6 +246,7 @@ pub(super) fn closed_chain(chain: &ir::Chain) -> ir::Chain {
         client: ir::edge::ClientSettings::default(),
         connection_rate: None,
         extra_fault_filters: 0,
+        sni_certificates: BTreeMap::new(),
         traffic: ir::Traffic::Closed("Envoy rejected the listener"),
         timeouts: None,
     }

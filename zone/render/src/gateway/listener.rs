@@ -46,8 +46,12 @@ fn render_socket(
     is_quic: bool,
 ) -> Option<XdsResource> {
     let (primary, others) = proxy.addresses.split_first()?;
-    let served = listener
+    let split: Vec<_> = listener
         .chains
+        .iter()
+        .flat_map(ir::Chain::split_by_server_name)
+        .collect();
+    let served = split
         .iter()
         .filter(|chain| !is_quic || chain.client.http3_port.is_some());
     served.clone().next()?;
@@ -129,6 +133,7 @@ fn render_socket(
         filter_chains: chains,
         ..Listener::default()
     };
+    routes.dedup();
     let slots: Vec<_> = routes
         .iter()
         .flat_map(|table| slot::names(table).map(Into::into))

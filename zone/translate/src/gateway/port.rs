@@ -87,6 +87,7 @@ impl Translator {
                     .clone()
                     .find_map(|matched| rate_limit::mesh::listener(matched, &port.name, report)),
                 extra_fault_filters: most_faults.saturating_sub(1),
+                sni_certificates: BTreeMap::new(),
                 source: listener::source(gateway, group.listeners.first()?.1),
                 server_name: group.hostname.clone(),
                 tls,

@@ -1,6 +1,6 @@
 //! Translates the listeners of a Gateway into one IR listener for each TCP port and each UDP port.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_gateway_api::{ListenerProtocol, ResolvedListener};
@@ -9,6 +9,7 @@ use torii_ir::{
     self as ir, Diagnostic, DiagnosticLocation, Diagnostics, DownstreamTls, SecretName, Traffic,
 };
 use torii_resource::hostname::specificity;
+use torii_resource::wildcard::best_match;
 use torii_status_proto::status::v1::Severity;
 
 use super::port::{is_http, is_udp, port_name};
@@ -39,6 +40,7 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
             protocol,
             hostname,
             certificates,
+            ordered_hostnames: _,
             client_validation,
             tls_options,
             policies,
@@ -167,7 +169,7 @@ impl TranslatedPorts {
         let mut chains = Vec::new();
         for (index, listener) in listeners {
             let hostname = &*listener.hostname;
-            let tls = self.add_certificates(listener);
+            let (tls, sni_certificates) = self.add_certificates(listener, &hostnames);
             if let Some(reason) = listener_mismatch(listener) {
                 let location = DiagnosticLocation {
                     xds_name: port,
@@ -178,6 +180,9 @@ impl TranslatedPorts {
             }
             let client_validation = self.add_client_ca(listener);
             let traffic = match listener.protocol {
+                ListenerProtocol::Https if tls == DownstreamTls::Terminate(Vec::new()) => {
+                    vec![(hostname, Traffic::Closed("the listener has no certificate"))]
+                }
                 ListenerProtocol::Https => {
                     vec![(hostname, self.add_http_chain(port, hostname, vec![*index]))]
                 }
@@ -190,6 +195,7 @@ impl TranslatedPorts {
             for (server_name, traffic) in traffic {
                 chains.push(ir::Chain {
                     client_validation: client_validation.clone(),
+                    sni_certificates: sni_certificates.clone(),
                     tls: match traffic {
                         // A connection that is closed needs no handshake.
                         Traffic::Closed(_) => DownstreamTls::Passthrough,
@@ -203,16 +209,32 @@ impl TranslatedPorts {
         chains
     }
 
-    fn add_certificates(&mut self, listener: &ResolvedListener) -> DownstreamTls {
+    /// Returns [`ir::Chain::tls`] and [`ir::Chain::sni_certificates`].
+    fn add_certificates(
+        &mut self,
+        listener: &ResolvedListener,
+        port_hostnames: &BTreeSet<&str>,
+    ) -> (DownstreamTls, BTreeMap<String, SecretName>) {
+        let mut by_server_name = BTreeMap::new();
         if listener.protocol == ListenerProtocol::TlsPassthrough {
-            return DownstreamTls::Passthrough;
+            return (DownstreamTls::Passthrough, by_server_name);
         }
         let mut names = Vec::new();
-        for (name, secret) in listener.certificates.iter().map(|own| certificate(own)) {
+        for resolved in &listener.certificates {
+            let (name, secret) = certificate(resolved);
+            if let Some(server_name) = resolved.server_name.as_deref() {
+                // Its chain would take the connections of a more specific listener.
+                let is_foreign =
+                    best_match(server_name, port_hostnames) != Some(&*listener.hostname);
+                if is_foreign || by_server_name.contains_key(server_name) {
+                    continue;
+                }
+                by_server_name.insert(server_name.to_owned(), name.clone());
+            }
             names.push(name.clone());
             self.secrets.insert(name, secret);
         }
-        DownstreamTls::Terminate(names)
+        (DownstreamTls::Terminate(names), by_server_name)
     }
 
     fn add_client_ca(&mut self, listener: &ResolvedListener) -> Option<ir::ClientVerification> {
@@ -239,6 +261,7 @@ fn chain(listener: &ResolvedListener, server_name: &str, traffic: Traffic) -> ir
         client: ir::edge::ClientSettings::default(),
         connection_rate: None,
         extra_fault_filters: 0,
+        sni_certificates: BTreeMap::new(),
         traffic,
         timeouts: None,
     }

@@ -31,15 +31,25 @@ pub(crate) fn route_mismatch(certified: &[String], hostname: &str, port: u32) ->
     })
 }
 
-/// Returns the hosts of all certificates of a Gateway's listener, or `None` if it does not terminate
-/// TLS.
+/// Returns the hosts of the certificates of a Gateway's listener, except those ordered for its routes.
+/// Returns `None` if it does not terminate TLS.
 pub(crate) fn certified_hosts(listener: &ResolvedListener) -> Option<Vec<String>> {
     let certificates = &listener.certificates;
-    let hosts = certificates.iter().flat_map(|own| &own.certificate.hosts);
+    let hosts = certificates
+        .iter()
+        .filter(|resolved| resolved.server_name.is_none())
+        .flat_map(|resolved| &resolved.certificate.hosts);
     (!certificates.is_empty()).then(|| hosts.cloned().collect())
 }
 
 /// Returns a warning if a Gateway's listener terminates TLS and no certificate matches its hostname.
 pub fn listener_mismatch(listener: &ResolvedListener) -> Option<String> {
+    if listener
+        .certificates
+        .iter()
+        .any(|resolved| resolved.server_name.is_some())
+    {
+        return None;
+    }
     hostname_mismatch(&certified_hosts(listener)?, &listener.hostname)
 }

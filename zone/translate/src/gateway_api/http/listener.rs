@@ -29,6 +29,9 @@ pub(super) struct ListenerRoutes {
     pub(super) policies: Arc<ListenerPolicies>,
     /// The hosts of the certificates, if the listener is an HTTPS listener with a wildcard.
     certified: Option<Vec<String>>,
+    ordered_hostnames: Vec<String>,
+    /// The hostnames that have a certificate of their own.
+    server_names: BTreeSet<Arc<str>>,
     /// Keyed by the intersection of a route's hostname and the listener's. Each list is sorted by
     /// resource and not empty. Most have one route.
     by_hostname: BTreeMap<Arc<str>, Vec<Arc<ResolvedRoute>>>,
@@ -41,10 +44,23 @@ impl ListenerRoutes {
     pub(super) fn update(&mut self, listener: &ResolvedListener, changed: &mut BTreeSet<Arc<str>>) {
         self.address = address(listener);
         let certified = certified_hosts(listener).filter(|_| listener.hostname.starts_with('*'));
-        if self.certified != certified {
+        if self.certified != certified || self.ordered_hostnames != listener.ordered_hostnames {
+            self.ordered_hostnames
+                .clone_from(&listener.ordered_hostnames);
             self.certified = certified;
             changed.insert(listener.hostname.clone());
         }
+        let server_names: BTreeSet<_> = listener
+            .certificates
+            .iter()
+            .filter_map(|resolved| resolved.server_name.clone())
+            .collect();
+        changed.extend(
+            server_names
+                .symmetric_difference(&self.server_names)
+                .cloned(),
+        );
+        self.server_names = server_names;
         let before = std::mem::replace(&mut self.routes, listener.routes.clone());
         for change in before.diff(&listener.routes) {
             let (old, new) = match change {
@@ -116,18 +132,34 @@ impl ListenerRoutes {
     /// Warns the routes that name `domain` if no certificate matches it. `table` is the name of the
     /// route table.
     pub(super) fn check_certificates(&self, domain: &str, table: &str, report: &mut Diagnostics) {
+        if self.server_names.contains(domain) {
+            return;
+        }
         let certified = self.certified.as_deref();
         let Some(reason) =
             certified.and_then(|hosts| route_mismatch(hosts, domain, self.address.port))
         else {
             return;
         };
+        let is_ordered = !domain.starts_with('*')
+            && self
+                .ordered_hostnames
+                .iter()
+                .any(|allowed| covers(allowed, domain));
         for route in self.by_hostname.get(domain).into_iter().flatten() {
             let location = DiagnosticLocation {
                 xds_name: table,
                 resource: &route.resource.key(),
             };
-            report.note_as(Severity::Error, location, "spec.hostnames", &reason);
+            if is_ordered {
+                let pending = (ir::Category::CertificatePending, Severity::Warning);
+                let reason = format!(
+                    "{domain} has no certificate yet: see `torii get acmecertificates` at the control plane that has the listener"
+                );
+                report.note_in(pending, location, "spec.hostnames", reason);
+            } else {
+                report.note_as(Severity::Error, location, "spec.hostnames", &reason);
+            }
         }
     }
 
