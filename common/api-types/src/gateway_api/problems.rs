@@ -19,6 +19,10 @@ pub fn object_problems(
     status: &ObjectStatus,
 ) -> Vec<ReportedProblem> {
     let mut problems = Vec::new();
+    let has_failed_order = status
+        .listeners
+        .iter()
+        .any(|listener| listener.conditions.iter().any(is_failed_order));
     let mut add =
         |field: &dyn Fn() -> String, parent: Option<&ParentRef>, conditions: &[ApiCondition]| {
             let parent = || parent.cloned().map(Box::new);
@@ -39,14 +43,18 @@ pub fn object_problems(
                 }
             }
             // An object that is not programmed because of another fault has only that fault.
-            let has_cause = conditions
-                .iter()
-                .any(|condition| is_fault(condition) && condition.r#type == ACCEPTED);
+            let has_cause = conditions.iter().any(|condition| {
+                is_fault(condition) && condition.r#type == ACCEPTED || is_failed_order(condition)
+            });
             let faults = conditions.iter().filter(|condition| is_fault(condition));
             for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
                 let (severity, code) = classify(fault, &id.kind);
                 // The listeners and policies of a Gateway that has no proxy would all repeat its problem.
                 if code == ProblemCode::NoProxies && !id.is_route() && !field().is_empty() {
+                    continue;
+                }
+                // The listeners report the causes.
+                if has_failed_order && fault.reason == "ListenersNotResolved" {
                     continue;
                 }
                 // Translation reports the cause.
@@ -99,6 +107,14 @@ pub fn configuration_problems(key: &ResourceKey, status: &ObjectStatus) -> Vec<R
     let mut problems = object_problems("", &id, status);
     problems.retain(|problem| !of_proxies.contains(&problem.code));
     problems
+}
+
+/// Returns whether a listener lacks its Secret because of an ACMECertificate, which reports why.
+fn is_failed_order(condition: &ApiCondition) -> bool {
+    condition
+        .related
+        .iter()
+        .any(|key| key.kind.as_str() == "ACMECertificate")
 }
 
 fn classify(fault: &ApiCondition, kind: &str) -> (Severity, ProblemCode) {
