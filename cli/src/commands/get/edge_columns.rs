@@ -4,7 +4,7 @@ use serde_json::Value;
 use torii_resource::edge;
 
 use super::column::{Column, abbreviate, column, items, text, wide_column};
-use super::columns::STATUS;
+use super::columns::{LIVE, STATUS};
 
 const TARGETS: Column = column("TARGETS", |policy| {
     let target = |target: &Value| {
@@ -60,8 +60,16 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "ACMECertificate" => {
             &const {
                 [
-                    column("HOSTNAMES", |own| {
-                        abbreviate(items(&own["spec"]["dnsNames"]).map(text).collect())
+                    column("STATUS", |certificate| text(&certificate[LIVE]["state"])),
+                    column("EXPIRES", |certificate| text(&certificate[LIVE]["expires"])),
+                    column("HOSTNAMES", |certificate| {
+                        let spec = &certificate["spec"];
+                        abbreviate(
+                            items(&spec["dnsNames"])
+                                .chain(items(&spec["routeHostnames"]))
+                                .map(text)
+                                .collect(),
+                        )
                     }),
                     column("SECRET", |own| text(&own["spec"]["secretName"])),
                     wide_column("DIRECTORY", |own| text(&own["spec"]["directory"])),

@@ -7,19 +7,20 @@ use torii_api_types::status::{
     ControlPlaneRole, ReportedProxy, ReportedZone, ServedState, Status, product_version,
 };
 use torii_client::{ClientError, RestClient};
-use torii_resource::Kind as _;
-use torii_resource::edge::policy_kind;
+use torii_resource::edge::{ACMECertificate, ACMEStatus, policy_kind};
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::{Dataplane, Zone, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
+use torii_resource::{JsonKind as _, Kind as _};
 
 use crate::output::status::{proxy_state, zone_state};
 
 use super::KindResources;
 use super::columns::{LIVE, advertised_address, zone_of};
 
-/// The kinds that have a state in the status.
-const LIVE_KINDS: [Descriptor; 4] = [
+/// The kinds that have a current state.
+const LIVE_KINDS: [Descriptor; 5] = [
+    ACMECertificate::DESCRIPTOR,
     Dataplane::DESCRIPTOR,
     ZoneIngress::DESCRIPTOR,
     ZoneEgress::DESCRIPTOR,
@@ -46,6 +47,8 @@ pub(super) async fn add(
     for (kind, resources) in with_state {
         if **kind == Zone::DESCRIPTOR {
             add_to_zones(client, &status, resources).await?;
+        } else if **kind == ACMECertificate::DESCRIPTOR {
+            add_to_certificates(client, resources).await?;
         } else {
             add_to_proxies(&status, kind, resources);
         }
@@ -111,6 +114,38 @@ async fn add_to_zones(
             "services": service_count.to_string(),
             "ingresses": ingress_addresses,
         });
+    }
+    Ok(())
+}
+
+async fn add_to_certificates(
+    client: &RestClient,
+    certificates: &mut [Value],
+) -> Result<(), ClientError> {
+    let stored = client.list(&ACMEStatus::DESCRIPTOR, None).await?;
+    let mut states = BTreeMap::new();
+    for status in &stored {
+        if let (Some(name), Ok(state)) = (
+            status["name"].as_str(),
+            serde_json::from_value::<ACMEStatus>(status["spec"].clone()),
+        ) {
+            states.insert(name.to_owned(), state);
+        }
+    }
+    for certificate in certificates {
+        let spec: ACMECertificate =
+            serde_json::from_value(certificate["spec"].clone()).unwrap_or_default();
+        // It only stands for the certificates of routes.
+        if spec.dns_names.is_empty() {
+            continue;
+        }
+        let state = states.remove(certificate["name"].as_str().unwrap_or_default());
+        certificate[LIVE] = match state {
+            Some(state) if state.request_id == spec.request_id() => {
+                json!({"state": state.condition().reason, "expires": state.not_after})
+            }
+            _ => json!({"state": "Unknown"}),
+        };
     }
     Ok(())
 }
