@@ -1,6 +1,7 @@
 """Certificates from Pebble, the test server of Let's Encrypt."""
 
 import datetime
+import http.client
 import json
 import os
 import signal
@@ -11,13 +12,15 @@ import time
 import pytest
 from cryptography import x509
 
+from chaos.edge.name_server import ADDRESS, CHALLENGE, DELEGATED, NameServer
 from chaos.harness.clients import HOST, open_socket
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import Process
-from chaos.local.resources import Site, ca_bundle, from_guide, policy
+from chaos.local.resources import Site, ca_bundle, from_guide, policy, secret
 
 DIRECTORY = "https://localhost:14000/dir"
 OTHER = "blog.example.com"
+REFUSED = "refused.test"
 LISTENERS = {"http": ("HTTP", 80, None), "shop": ("HTTPS", 443, HOST), "blog": ("HTTPS", 443, OTHER)}
 
 
@@ -34,21 +37,33 @@ def start_pebble(deployment, hosts):
     """Returns a function that starts Pebble, for which shop.example.com has `address`. Certificates last `seconds`."""
     started = []
 
-    def start(address, seconds, certificate=deployment.wildcard):
-        hosts.write_text(f"127.0.0.1 localhost\n{address} {HOST}\n")
+    def start(address, seconds, certificate=deployment.wildcard, flags=(), names=HOST):
+        hosts.write_text(f"127.0.0.1 localhost\n{address} {names}\n")
         settings = {
             **{"listenAddress": "127.0.0.1:14000", "httpPort": 80, "tlsPort": 443},
             **{"certificate": str(certificate.path), "privateKey": str(certificate.key_path)},
+            "domainBlocklist": [REFUSED],
             "profiles": {"default": {"description": "The only profile", "validityPeriod": seconds}},
         }
         file = deployment.write("pebble.json", json.dumps({"pebble": settings}))
-        started.append(Process(f"pebble-{time.time_ns()}", "pebble", "-config", file, PEBBLE_VA_NOSLEEP="1", PEBBLE_AUTHZREUSE="0"))
+        started.append(Process(f"pebble-{time.time_ns()}", "pebble", "-config", file, *flags, PEBBLE_VA_NOSLEEP="1", PEBBLE_AUTHZREUSE="0"))
         wait_until(lambda: open_socket("127.0.0.1", 14000, server_name="localhost").close() is None)
         return started[-1]
 
     yield start
     for process in started:
         process.stop()
+
+
+@pytest.fixture
+def name_server(deployment):
+    server = NameServer()
+    yield server
+    server.close()
+
+
+def names_of(certificate):
+    return set(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value.get_values_for_type(x509.DNSName))
 
 
 def served_certificate(address, host=HOST):
@@ -61,11 +76,11 @@ def serve_other_host(site):
     site.serve(site.route("blog", hostnames=[OTHER], listener="blog"), gateway=site.gateway(listeners))
 
 
-def order(site, *documents):
+def order(site, *documents, **fields):
     """Serves shop.example.com with a new certificate. Each Pebble needs a new account, and so a new URL."""
     name = f"shop-{time.time_ns()}"
     spec = {"dnsNames": [HOST], "secretName": name, "directory": f"{DIRECTORY}?{name}", "acceptTerms": True, "caRef": {"name": "ca"}}
-    certificate = policy("ACMECertificate", name, **spec, **({"mesh": "default"} if site.is_kuma else {}))
+    certificate = policy("ACMECertificate", name, **(spec | fields), **({"mesh": "default"} if site.is_kuma else {}))
     routes = [site.route("app", hostnames=[HOST], listener="shop"), site.route("blog", hostnames=[OTHER], listener="blog")]
     site.serve(*routes, *documents, ca_bundle("ca", site.deployment.ca), certificate, gateway=site.gateway(LISTENERS, {"shop": name}), flags=())
     return wait_until(lambda: served_certificate(site.east), 120)
@@ -143,3 +158,94 @@ def test_short_certificates_are_renewed_across_leader_failure(deployment, start_
     assert handshakes.failures == []
     # A renewal is due after two thirds of the lifetime, or when the CA suggests it.
     assert len(handshakes.serials) <= 3 + 60 * minutes / 20
+
+
+def states(deployment):
+    return deployment.torii("get", "acmecertificates", "-n", "shop")
+
+
+def dynamic_updates(name_server):
+    """Returns the Secret and the `dns01` of the guide."""
+    key, certificate = from_guide("automatic-certificates.md", 3, KEY_IN_BASE64=name_server.key, **{"ns.example.com": ADDRESS})
+    return key, {**certificate["spec"]["dns01"], "resolver": ADDRESS}
+
+
+def test_failing_names_stop_neither_order_nor_renewal(deployment, start_pebble):
+    site = Site(deployment, "HTTPRoute")
+    start_pebble(site.east, 60)
+    serve_other_host(site)
+    first = order(site, dnsNames=[HOST, "unresolved.example.com", REFUSED], contact="ops@example.com")
+    assert names_of(first) == {HOST}
+    assert "NamesMissing" in states(deployment)
+    wait_until(lambda: f"lacks unresolved.example.com, {REFUSED}" in " ".join(deployment.run("status").stdout.split()))
+    wait_until(lambda: served_certificate(site.west) == first)
+    with Handshakes(site, HOST) as handshakes:
+        wait_until(lambda: len(handshakes.serials) > 1, 70)
+    assert handshakes.failures == []
+
+
+def test_dynamic_updates_prove_wildcard(site, start_pebble, name_server):
+    start_pebble(site.east, 90 * 86400, flags=("-dnsserver", f"{ADDRESS}:53"))
+    serve_other_host(site)
+    key, dns01 = dynamic_updates(name_server)
+    certificate = order(site, key, dnsNames=["example.com", "*.example.com"], dns01=dns01)
+    assert names_of(certificate) == {"example.com", "*.example.com"}
+    assert name_server.texts(CHALLENGE) == []
+
+
+def test_webhook_gets_target_of_cname(deployment, start_pebble, name_server):
+    site, calls = Site(deployment, "HTTPRoute"), []
+    start_pebble(site.east, 90 * 86400, flags=("-dnsserver", f"{ADDRESS}:53"))
+    serve_other_host(site)
+    with name_server.webhook(calls) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        webhook = {"url": f"http://127.0.0.1:{server.server_port}", "secretRef": {"name": "hook"}}
+        try:
+            order(site, secret("hook", value="Bearer test"), dns01={"webhook": webhook, "resolver": ADDRESS})
+        finally:
+            server.shutdown()
+    assert calls == [("/present", DELEGATED, "Bearer test"), ("/cleanup", DELEGATED, "Bearer test")]
+
+
+def test_status_fails_before_expiry_while_dns_server_is_down(deployment, start_pebble, name_server):
+    site = Site(deployment, "HTTPRoute")
+    start_pebble(site.east, 60, flags=("-dnsserver", f"{ADDRESS}:53"))
+    serve_other_host(site)
+    key, dns01 = dynamic_updates(name_server)
+    first = order(site, key, dns01=dns01)
+    name_server.process.stop()
+    wait_until(lambda: "ExpiresSoon" in deployment.run("status").stdout, 70)
+    assert datetime.datetime.now(datetime.timezone.utc) < first.not_valid_after_utc
+    assert served_certificate(site.east) == first
+    name_server.process.start()
+    # A changed credential ends the backoff.
+    key["stringData"]["key"] += "\n"
+    deployment.torii("apply", "-f", "-", "--owner=test", documents=[key])
+    wait_until(lambda: served_certificate(site.east) != first, 60)
+
+
+def test_new_domain_is_one_route(deployment, start_pebble):
+    site = Site(deployment, "HTTPRoute")
+    start_pebble(site.east, 90 * 86400, deployment.public, names=f"{HOST} {OTHER}")
+    [gateway] = from_guide("automatic-certificates.md", 2, letsencrypt=f"{DIRECTORY}?routes")
+    routes = [site.route("app"), site.route("blog", hostnames=[OTHER])]
+    site.serve(routes[0], gateway=gateway, flags=("--wait=2m",))
+    connection = http.client.HTTPConnection(HOST)
+    connection.sock = open_socket(site.east, 443, server_name=HOST)
+
+    def is_kept_open():
+        connection.request("GET", "/")
+        response = connection.getresponse()
+        response.read()
+        return response.status == 200 and not response.will_close
+
+    assert is_kept_open()
+    site.serve(*routes, gateway=gateway, flags=("--wait=2m",))
+    for host in (HOST, OTHER):
+        assert names_of(wait_until(lambda host=host: served_certificate(site.west, host))) == {host}
+    assert is_kept_open()
+    connection.close()
+    refused = site.try_serve(routes[0], site.route("foreign", hostnames=["example.net"]), gateway=gateway)
+    assert "no certificate on port 443 matches example.net" in " ".join((refused.stdout + refused.stderr).split())
+    wait_until(lambda: OTHER not in states(deployment))
+    assert "example.net" not in states(deployment)
