@@ -24,6 +24,9 @@ ENDPOINTS = {address: endpoint for endpoint, address in ADDRESSES.items()}
 DNS_ADDRESS, CLOSED_ADDRESS = "10.1.9.1", "10.1.9.2"
 # Address rules allow the office only.
 OFFICE_ADDRESS, OUTSIDE_ADDRESS = "198.51.100.1", "203.0.113.1"
+CDN_ADDRESS, CDN_HEADER = "192.0.2.1", "cf-connecting-ip"
+# Each authorization service also has the issuer's keys.
+KEYS_PATH = "/keys"
 FAILING_MODES = ("refuse", "hang", "500", "503", "close", "mostly-hang", "mostly-500", "mostly-503", "mostly-close")
 # A route still works with these.
 HARMLESS_MODES = ("mostly-404", "five-failures")
@@ -37,9 +40,10 @@ REFUSAL_RULES = f"""table ip backends {{
 class Applications:
     """Runs in its own process. Beside the clients' threads, it would wait for Python's lock until the proxies give up."""
 
-    def __init__(self, certificates):
+    def __init__(self, certificates, key_set):
         # Real applications do not share their CPUs with the gateway.
         os.nice(-10)
+        self.key_set = key_set
         self.modes, self.counters, self.tls = {}, {}, {}
         for state, paths in certificates.items():
             self.tls[state] = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -64,8 +68,10 @@ class Applications:
         if not (transport := request.transport):
             return web.Response()
         endpoint = name, _ = ENDPOINTS[transport.get_extra_info("sockname")[0]]
+        if name.endswith("-authz") and request.path == KEYS_PATH:
+            return web.json_response(self.key_set)
         if name.endswith("-authz"):
-            return web.Response(status=200 if request.headers.get("cookie") == credentials.SESSION_COOKIE else 403)
+            return web.Response(status=200 if credentials.SESSION_COOKIE in request.headers.get("cookie", "") else 403)
         # Checks must not use up the failures that are meant for clients.
         if request.path == CHECK_PATH and self.modes.get(endpoint, "").startswith(("five-", "mostly-")):
             return web.Response(status=404)
@@ -109,7 +115,7 @@ class Backends:
     """Needs its own network namespace."""
 
     def __init__(self):
-        for network in ("10.1.0.0/16", OFFICE_ADDRESS, OUTSIDE_ADDRESS):
+        for network in ("10.1.0.0/16", OFFICE_ADDRESS, OUTSIDE_ADDRESS, CDN_ADDRESS):
             subprocess.run(["ip", "route", "add", "local", network, "dev", "lo"], check=True)
         subprocess.run(["ip", "address", "add", DNS_ADDRESS, "dev", "lo"], check=True)
         subprocess.run(["nft", REFUSAL_RULES], check=True)
@@ -120,7 +126,7 @@ class Backends:
         # An abstract socket belongs to the network namespace, and leaves no file.
         manager = Manager("\0applications")
         manager.start()
-        self.applications = manager.Applications({state: (own.path, own.key_path) for state, own in certificates.items()})
+        self.applications = manager.Applications({state: (own.path, own.key_path) for state, own in certificates.items()}, credentials.public_key_set())
 
     def write_record(self, mode):
         address = CLOSED_ADDRESS if mode == "wrong-record" else ADDRESSES[PARTNER, "east"]

@@ -9,6 +9,7 @@ import time
 
 import bcrypt
 import jwt
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from chaos.local.services import Certificate
 from chaos.product.model import TEAMS, hostname
@@ -16,6 +17,8 @@ from chaos.product.model import TEAMS, hostname
 MARKER = secrets.token_hex(12)
 ISSUER = "https://id.example.com"
 SIGNING_KEY = f"{MARKER}-signing-key-of-the-issuer"
+# A key set that is fetched cannot have symmetric keys.
+PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())
 PASSWORD = f"{MARKER}-password"
 PASSWORD_HASH = bcrypt.hashpw(PASSWORD.encode(), bcrypt.gensalt(4)).decode()
 SESSION_COOKIE = "session=valid"
@@ -34,12 +37,37 @@ def key_set():
     return json.dumps({"keys": [{"kty": "oct", "alg": "HS256", "k": key}]})
 
 
+def public_key_set():
+    return {"keys": [jwt.algorithms.ECAlgorithm.to_jwk(PRIVATE_KEY.public_key(), as_dict=True)]}
+
+
+def token(audience, is_forged=False, **claims):
+    """Each place of a token has its own audience, so a token from the wrong place is refused."""
+    key, algorithm = (PRIVATE_KEY, "ES256") if audience == "header" else (SIGNING_KEY, "HS256")
+    if is_forged:
+        key = ec.generate_private_key(ec.SECP256R1()) if audience == "header" else secrets.token_hex(32)
+    return jwt.encode({"iss": ISSUER, "aud": audience, "sub": "jo", "exp": int(time.time()) + 86_400, **claims}, key, algorithm)
+
+
+@functools.cache
+def token_headers(is_forged=False):
+    return {"authorization": f"Bearer {token('api', is_forged)}", "cookie": f"token={token('cookie', is_forged)}", "x-token": token("header", is_forged)}
+
+
+@functools.cache
+def token_query(is_forged=False):
+    """This token has no marker, because the routes that do not read it may log it."""
+    return f"?token={token('query', is_forged)}"
+
+
 @functools.cache
 def user_headers(owner, uses_password):
-    """Returns the credentials for every passable restriction. A password and a token need the same header."""
-    token = jwt.encode({"iss": ISSUER, "aud": "api", "sub": "jo", "exp": int(time.time()) + 86_400}, SIGNING_KEY, "HS256")
-    authorization = "Basic " + base64.b64encode(f"jo:{PASSWORD}".encode()).decode() if uses_password else f"Bearer {token}"
-    return {"authorization": authorization, "cookie": SESSION_COOKIE, "x-api-key": api_key(owner, "user")}
+    """Returns the credentials for every passable restriction, except `token_query`. A password and a token need the same header."""
+    headers = {**token_headers(), "x-api-key": api_key(owner, "user")}
+    headers["cookie"] += f"; {SESSION_COOKIE}"
+    if uses_password:
+        headers["authorization"] = "Basic " + base64.b64encode(f"jo:{PASSWORD}".encode()).decode()
+    return headers
 
 
 @functools.cache

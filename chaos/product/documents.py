@@ -21,6 +21,7 @@ POLICIES = {
     "HTTPRouteFilter": {"pathRewrite": {"pattern": "^/(.*)$", "substitution": r"/v2/\1"}},
     "SessionPersistencePolicy": {"sessionName": "backend"},
 }
+CDN_SETTINGS = {"trustedSources": [backends.CDN_ADDRESS], "header": backends.CDN_HEADER}
 GENERATED = {"origin": "gateway"}
 PATCH_VALUES = {"valid": "includeRequestAttemptCount: true", "rejected": "rateLimits: [{actions: []}]"}
 TEMPLATE_MODIFICATIONS = {
@@ -89,6 +90,12 @@ class Documents:
             return {"group": "kuma.io", "kind": "MeshService", "name": self.service_tag(service)}
         return {"name": service, "port": 80}
 
+    def key_server(self, owner):
+        """A deployment with Kuma's routes has no Services."""
+        if self.is_kuma:
+            return {"group": "torii.io", "kind": "Host", "name": backends.ADDRESSES["shop-authz", "east"], "port": backends.PORT}
+        return self.backend(f"{owner}-authz")
+
     def of(self, owner, config, version):
         """Returns all documents of an owner. Secrets and policies come before their targets."""
         return self.of_platform(config, version) if owner == PLATFORM else self.of_team(owner, config, version)
@@ -133,6 +140,17 @@ class Documents:
             "missing-secret": {"apiKey": {"secretRef": {"name": "missing"}}},
             "dead-issuer": {"jwt": {"providers": [issuer]}},
             "login": {"oidc": {"issuer": credentials.ISSUER, "clientId": "gateway", "clientSecretRef": {"name": f"{owner}-login"}}},
+        }
+        for name, place in {"jwt-cookie": "cookie", "jwt-query": "query"}.items():
+            provider = {**authentication["jwt"]["jwt"]["providers"][0], "audiences": [place]}
+            authentication[name] = {"jwt": {"providers": [provider], "from": [{place: "token"}]}}
+        jwks = {"url": f"http://id.{owner}.svc{backends.KEYS_PATH}", "backendRef": self.key_server(owner)}
+        authentication |= {
+            "jwt-service": {"jwt": {"providers": [{**issuer, "audiences": ["header"], "jwks": jwks}], "from": [{"header": "x-token"}]}},
+            "token-or-key": {"anyOf": [authentication["jwt"], authentication["api-key"]]},
+            "key-or-password": {"anyOf": [authentication["api-key"], authentication["password"]]},
+            "office-or-password": {"anyOf": [{"sourceIPs": [backends.OFFICE_ADDRESS, "10.0.0.0/8"]}, authentication["password"]]},
+            "broken-or-token": {"anyOf": [authentication["missing-secret"], authentication["jwt"]]},
         }
         authorization = {
             # No client has a private address, unless something on the way replaces its own.
@@ -181,8 +199,11 @@ class Documents:
                 namespace = {} if self.is_kuma else {"namespace": config.exempt_route.split("-")[0]}
                 spec = {**spec, "exemptRoutes": [{"kind": self.api, "name": config.exempt_route, **namespace}]}
             documents.append(self.policy(PLATFORM, kind, "edge", "edge", spec))
-        if config.max_header_size:
-            documents.append(self.policy(PLATFORM, "ClientTrafficPolicy", "edge", "edge", {"headers": {"maxSize": config.max_header_size}}))
+        settings = {"headers": {"maxSize": config.max_header_size}} if config.max_header_size else {}
+        if config.trusts_cdn:
+            settings["clientAddress"] = CDN_SETTINGS
+        if settings:
+            documents.append(self.policy(PLATFORM, "ClientTrafficPolicy", "edge", "edge", settings))
         if config.global_traffic:
             spec = {"health": {}}
             if config.global_traffic == "failover":
@@ -217,6 +238,9 @@ class Documents:
         entries = [{**listener, "name": name, "allowedRoutes": {"namespaces": {"from": "All"}}} for name, listener in listeners.items()]
         spec = {"gatewayClassName": "torii" if "cluster" in self.options else "torii-global", "listeners": entries}
         return self.object(PLATFORM, GATEWAY_API, "Gateway", "edge", spec=spec)
+
+    def vault_listener(self):
+        return {"kind": self.gateway_kind, "name": "edge", **({"tags": {"listener": "vault"}} if self.is_kuma else {"sectionName": "vault"})}
 
     def tcp_route(self):
         tag = self.service_tag(backends.TCP_SERVICE)

@@ -11,7 +11,7 @@ import itertools
 import random
 
 from chaos.product import backends, model
-from chaos.product.actions import ACTIONS, edits, faults
+from chaos.product.actions import ACTIONS, edits, faults, vault
 from chaos.product.actions.operations import EXTRAS
 
 # The variants of the deployment, and the probability of each if no feature of the history needs it.
@@ -63,9 +63,20 @@ FEATURES = {
     "mistakes": Feature(["rename TEAM ROUTE alone", "set-match TEAM ROUTE invalid-regex", "set-backend TEAM ROUTE wrong|wrong|missing", "misspell-target TEAM ROUTE"], weight=3),
     "prune": Feature(["remove TEAM ROUTE|main", "unprotect TEAM ROUTE"]),
     "rejections": Feature(["set-match TEAM ROUTE rejected-regex", "patch rejected", "replace-key shop|blog"], weight=3),
-    "authentication": Feature(["protect TEAM ROUTE api-key|password|jwt", "protect TEAM ROUTE missing-secret|dead-issuer|login", "protect-gateway api-key|none", "replace-restrictions NUMBER"]),
-    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "exempt TEAM ROUTE", "replace-restrictions NUMBER"]),
-    "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki"]),
+    "authentication": Feature(
+        [
+            "protect TEAM ROUTE api-key|password|jwt",
+            f"protect TEAM ROUTE {any_of(model.ALTERNATIVES)}",
+            f"protect TEAM ROUTE {any_of(model.TOKEN_SOURCES)}",
+            "protect TEAM ROUTE missing-secret|dead-issuer|login",
+            "protect-gateway api-key|none",
+            "replace-restrictions NUMBER",
+            "log-query-token",
+        ],
+        weight=2,
+    ),
+    "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "exempt TEAM ROUTE", "trust-cdn", "replace-restrictions NUMBER"]),
+    "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki", f"exhaust-limit {any_of(vault.LIMIT_KEYS)}"]),
     "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),
     "patches": Feature(["patch none|rejected|rejected", f"patch {any_of(model.BREAKING_PATCHES)}", "protect TEAM checkout api-key|addresses"], first="patch valid", weight=2),

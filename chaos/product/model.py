@@ -10,8 +10,13 @@ PLATFORM = "platform"
 # Each team has these routes. `home` is busy, shows the team's version, and is never edited. `main` gets what no other matches.
 PATHS = {"home": "/home", "admin": "/admin", "checkout": "/checkout", "main": "/"}
 EDITED_ROUTES = ("admin", "checkout")
+# Only their address admits users to `office-or-password`. `broken-or-token` lacks the Secret of its first method.
+ALTERNATIVES = ("token-or-key", "key-or-password", "office-or-password", "broken-or-token")
+# `jwt-service` takes its token from a header, and its keys from a Service.
+TOKEN_SOURCES = ("jwt-cookie", "jwt-query", "jwt-service")
+KEY_METHODS = ("api-key", "token-or-key", "key-or-password")
 # A team's users pass these restrictions, but not the others.
-PASSABLE = ("api-key", "password", "jwt", "addresses", "external")
+PASSABLE = ("api-key", "password", "jwt", "addresses", "external", *ALTERNATIVES, *TOKEN_SOURCES)
 LOCKOUTS = ("nobody", "missing-secret", "missing-service", "dead-issuer", "login", "claims-without-token")
 BREAKING_PATCHES = ("remove-listeners", "move-listeners", "remove-hosts", "remove-clusters", "remove-filters", "sidecar-profile")
 BAD_CERTIFICATES = ("untrusted", "expired", "not-yet-valid", "wrong-hostname", "expired-intermediate", "expiring", "wrong-key", "deleted")
@@ -59,6 +64,8 @@ class Route:
             found.add("lost-target")
         if self.restriction and self.restriction.method in LOCKOUTS:
             found.add("lockout")
+        if self.restriction and self.restriction.method == "broken-or-token":
+            found.add("broken-method")
         return found
 
 
@@ -97,6 +104,8 @@ class Platform:
     exempt_route: str = ""
     max_header_size: str = ""
     denies_stock: bool = False
+    # Whether the client's address is that in the CDN's header.
+    trusts_cdn: bool = False
 
     def mistakes(self):
         found = {"denied-service"} if self.denies_stock else set()

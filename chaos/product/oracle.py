@@ -4,7 +4,7 @@ import dataclasses
 from dataclasses import field
 from typing import NamedTuple
 
-from chaos.product.model import BREAKING_PATCHES, EDITED_ROUTES, PLATFORM, TEAMS, ZONES, failover_sources, other, route_name, service_name
+from chaos.product.model import ALTERNATIVES, BREAKING_PATCHES, EDITED_ROUTES, KEY_METHODS, PLATFORM, TEAMS, TOKEN_SOURCES, ZONES, failover_sources, other, route_name, service_name
 
 # The property that each check belongs to.
 CHECKS = {
@@ -43,8 +43,8 @@ def zone_of(part):
 class Flow(NamedTuple):
     """The requests of one client for one route through one proxy.
 
-    A `user` has all credentials, and a `stranger` has none. Those with `-tls` use HTTPS. A `former-partner` has a revoked key,
-    and a `balancer` probes the health endpoint.
+    A `user` has all credentials, and a `stranger` has none. Those with `-tls` use HTTPS, and those with `-cdn` come through
+    a CDN. A `forger` has tokens with a wrong signature, a `former-partner` has a revoked key, and a `balancer` probes the health endpoint.
     """
 
     client: str
@@ -54,7 +54,7 @@ class Flow(NamedTuple):
 
     @property
     def is_intruder(self):
-        return self.client in ("stranger", "stranger-tls", "former-partner")
+        return self.client in ("stranger", "stranger-tls", "stranger-cdn", "forger", "former-partner")
 
     def __str__(self):
         return f"{self.client} of {self.owner}/{self.route} at {self.proxy}"
@@ -62,7 +62,7 @@ class Flow(NamedTuple):
 
 def all_flows(proxies):
     clients = [("user", "home"), ("user-tls", "home"), ("balancer", "main"), ("stranger-tls", "admin")]
-    clients += [(client, route) for client in ("user", "stranger", "former-partner") for route in EDITED_ROUTES]
+    clients += [(client, route) for client in ("user", "user-cdn", "stranger", "stranger-cdn", "forger", "former-partner") for route in EDITED_ROUTES]
     flows = [Flow(client, team, route, proxy) for proxy in proxies for team in TEAMS for client, route in clients]
     return flows + [Flow("user", PLATFORM, "tcp", proxy) for proxy in proxies]
 
@@ -168,6 +168,8 @@ class State:
 def expectation(state, flow):
     """Returns what a flow must get, or `None` if any result is possible."""
     configs, platforms = (state.versions[owner].possible(flow.proxy) for owner in (flow.owner, PLATFORM))
+    if flow.client.endswith("-cdn") and not all(platform.trusts_cdn for platform in platforms):
+        return None
     if flow.is_intruder:
         return refusal(flow, configs, platforms)
     if flow.proxy in state.down or any(platform.patch in BREAKING_PATCHES for platform in platforms):
@@ -180,7 +182,8 @@ def expectation(state, flow):
     if flow.owner == PLATFORM:
         return service_expectation(state, flow, {"platform-tcp"}, platforms)
     routes = [config.routes[flow.route] for config in configs]
-    if any(route.mistakes() for route in routes):
+    # The other methods of a policy still work beside a broken one.
+    if any(route.mistakes() - {"broken-method"} for route in routes):
         return None
     # Users change their credentials with the policy, and no document promises that it closes no request on the way.
     if len({route.restriction and route.restriction.method for route in routes}) > 1:
@@ -198,8 +201,12 @@ def refusal(flow, configs, platforms):
     routes = [config.routes[flow.route] for config in configs]
     names = {route_name(flow.owner, flow.route, route.suffix) for route in routes}
     if flow.client == "former-partner":
-        if all(route.is_protected and route.restriction.method == "api-key" for route in routes):
+        if all(route.is_protected and route.restriction.method in KEY_METHODS for route in routes):
             return Expectation(None, revoked_key=min(config.key for config in configs) - 1)
+    elif flow.client == "forger":
+        # For the other methods, a forger is just another stranger.
+        if all(route.is_protected and route.restriction.method in ("jwt", *ALTERNATIVES, *TOKEN_SOURCES) for route in routes):
+            return Expectation(None)
     elif all(route.is_protected for route in routes) or all(platform.restriction and platform.exempt_route not in names for platform in platforms):
         return Expectation(None)
     return None

@@ -104,5 +104,5 @@ class Surfaces:
     def explain(self, team, route, zone, uses_password):
         headers = [f"--header={name}: {value}" for name, value in credentials.user_headers(team, uses_password).items()]
         zones = [f"--zone={zone}"] if len(self.deployment.zones) > 1 else []
-        result = self.torii("explain", f"http://{hostname(team)}{PATHS[route]}", *zones, f"--client-ip={backends.OFFICE_ADDRESS}", *headers)
+        result = self.torii("explain", f"http://{hostname(team)}{PATHS[route]}{credentials.token_query()}", *zones, f"--client-ip={backends.OFFICE_ADDRESS}", *headers)
         return result.returncode == 0, result.stdout.partition("not selected")[0] + result.stderr

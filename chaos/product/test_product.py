@@ -14,7 +14,7 @@ from chaos.product.actions import ACTIONS, sabotage
 from chaos.product.actions.operations import EXTRAS
 from chaos.product.documents import POLICIES, Documents, kind_of
 from chaos.product.history import History
-from chaos.product.model import APIS, PLATFORM, Platform, Team
+from chaos.product.model import APIS, LOCKOUTS, PASSABLE, PLATFORM, Platform, Restriction, Team
 
 # These change nothing in an installation. A name covers its subcommands.
 READING_COMMANDS = (
@@ -74,6 +74,28 @@ def test_every_action_is_generated():
     expected = {name for name, function in ACTIONS.items() if function.__module__ != sabotage.__name__}
     assert {step.split()[0] for step in generated_steps()} == expected
     History.parse({"steps": list(generated_steps())})
+
+
+def test_every_restriction_is_generated():
+    assert {step.split()[-1] for step in generated_steps() if step.startswith("protect ")} == {*PASSABLE, *LOCKOUTS}
+
+
+@pytest.mark.parametrize(
+    "method, trusts_cdn, served, refused",
+    [
+        ("token-or-key", False, {"user"}, {"stranger", "forger", "former-partner"}),
+        ("broken-or-token", False, {"user"}, {"stranger", "forger"}),
+        ("missing-secret", False, set(), {"stranger"}),
+        ("addresses", True, {"user", "user-cdn"}, {"stranger", "stranger-cdn"}),
+    ],
+)
+def test_oracle_judges_clients_of_restriction(method, trusts_cdn, served, refused):
+    team, proxies = Team(), ["east-gateway"]
+    team.routes["checkout"].restriction = Restriction(method)
+    versions = {"shop": oracle.Versions(team, proxies), PLATFORM: oracle.Versions(Platform(trusts_cdn=trusts_cdn), proxies)}
+    state = oracle.State("HTTPRoute", frozenset(), versions)
+    expected = {flow.client: oracle.expectation(state, flow) for flow in oracle.all_flows(proxies) if flow[1:3] == ("shop", "checkout")}
+    assert {client: result.status for client, result in expected.items() if result} == dict.fromkeys(served, 200) | dict.fromkeys(refused)
 
 
 @pytest.mark.parametrize("document", [None, {"steps": "apply"}, {"steps": [""]}, {"steps": [], "option": []}, {"steps": ["rename shop admin alon"]}])

@@ -79,11 +79,18 @@ class Traffic:
     def send(self, flow, revoked_key=None):
         """Sends one request, without judging it."""
         headers, source = credentials.user_headers(flow.owner, self.clients[flow].uses_password), backends.OFFICE_ADDRESS
+        path = HEALTH_PATH if flow.client == "balancer" else PATHS.get(flow.route, "/")
         if flow.client == "former-partner":
             headers = {"x-api-key": credentials.api_key(flow.owner, revoked_key)}
+        elif flow.client == "forger":
+            headers, source = credentials.token_headers(is_forged=True), backends.OUTSIDE_ADDRESS
+            path += credentials.token_query(is_forged=True)
         elif flow.is_intruder or flow.client == "balancer":
-            headers, source = {"x-forwarded-for": backends.OFFICE_ADDRESS}, backends.OUTSIDE_ADDRESS
-        path = HEALTH_PATH if flow.client == "balancer" else PATHS.get(flow.route, "/")
+            headers, source = dict.fromkeys(["x-forwarded-for", backends.CDN_HEADER], backends.OFFICE_ADDRESS), backends.OUTSIDE_ADDRESS
+        else:
+            path += credentials.token_query()
+        if flow.client.endswith("-cdn"):
+            headers, source = {**headers, backends.CDN_HEADER: source}, backends.CDN_ADDRESS
         options = {"host": hostname(flow.owner), "port": TCP_PORT if flow.route == "tcp" else None, "tls": flow.client.endswith("-tls")}
         ca, started = None if flow.is_intruder else credentials.ca(), time.monotonic()
         try:

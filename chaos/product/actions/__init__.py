@@ -14,4 +14,4 @@ def action(*commands):
     return register
 
 
-from chaos.product.actions import bursts, edits, faults, operations, recovery, sabotage, viewer, writes  # noqa: E402, F401
+from chaos.product.actions import bursts, edits, faults, operations, recovery, sabotage, vault, viewer, writes  # noqa: E402, F401

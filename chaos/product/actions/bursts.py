@@ -7,16 +7,15 @@ import json
 import random
 import threading
 
-from chaos.harness.clients import Connection
 from chaos.product import backends
 from chaos.product.actions import action
-from chaos.product.documents import POLICIES, VAULT_PORT, kuma
+from chaos.product.actions.vault import VAULT_HOSTNAME, Vault
+from chaos.product.documents import POLICIES, kuma
 from chaos.product.model import LOCKOUTS, PASSABLE, PLATFORM
 from chaos.product.session import PATIENCE_SECONDS, UNAVAILABLE, require
 
 MAX_WRITES, WRITE_INTERVAL = 150, 0.4
 CHANGES, MAX_REQUESTS = 12, 50_000
-VAULT_HOSTNAME = "www.vault.example.com"
 
 
 @action()
@@ -65,9 +64,8 @@ def protected_state(documents, generator, names):
     for group in range(generator.choice([0, 0, 4])):
         state.append(route(f"vault-hosts-{group}", [f"host-{group}-{number}.vault.example.com" for number in range(15)], "/open"))
     routes = [{"kind": documents.api, "name": name} for name in paths]
-    listener = {"kind": documents.gateway_kind, "name": "edge", **({"tags": {"listener": "vault"}} if documents.is_kuma else {"sectionName": "vault"})}
     is_on_listener = generator.random() < 0.5
-    for target in [listener] if is_on_listener else routes:
+    for target in [documents.vault_listener()] if is_on_listener else routes:
         state.append(policy(target, *documents.restriction(PLATFORM, generator.choice(PASSABLE + LOCKOUTS))))
     # A route cannot opt out of what its listener demands.
     if is_on_listener and generator.random() < 0.3:
@@ -81,20 +79,7 @@ def protected_state(documents, generator, names):
 @action("apply")
 def replace_restrictions(session, seed):
     """Replaces all routes and policies of a listener again and again, while a stranger tries every few milliseconds."""
-    state, documents, is_done = session.state, session.documents, threading.Event()
-    require("cluster" not in state.options and state.gets_changes("east-gateway") and not session.rollout)
-    require(not state.mistakes() and not state.versions[PLATFORM].current.restriction)
-    open_route = documents.route(PLATFORM, "vault-open", [VAULT_HOSTNAME], "/open", "prefix", backends.VAULT)
-
-    def connect():
-        return Connection(session.deployment.proxies["east-gateway"], VAULT_HOSTNAME, port=VAULT_PORT, source=backends.OUTSIDE_ADDRESS)
-
-    def write(*own):
-        session.succeeds("apply", "-f", "-", "--owner=vault", "--prune", documents=[*documents.login_secrets(PLATFORM), *own])
-
-    def expect_open_route(status):
-        if session.wait(lambda: connect().send("/open").status != status, PATIENCE_SECONDS):
-            session.report("change-not-served", f"the vault's open route does not answer {status}")
+    vault, is_done = Vault(session), threading.Event()
 
     def intrude():
         connection = None
@@ -102,7 +87,7 @@ def replace_restrictions(session, seed):
             if is_done.wait(0.004):
                 return
             try:
-                connection = connection or connect()
+                connection = connection or vault.connect()
                 response = connection.send(f"/secret/{number % 3}")
             except UNAVAILABLE:
                 connection = None
@@ -112,16 +97,14 @@ def replace_restrictions(session, seed):
                 session.report("opened", f"a stranger got {response.status} from the vault")
 
     # Without this, a refusal would prove nothing.
-    write(open_route)
-    expect_open_route(200)
+    vault.open()
     generator, names = random.Random(seed), (f"vault-{number}" for number in itertools.count())
     with concurrent.futures.ThreadPoolExecutor() as threads:
         intruder = threads.submit(intrude)
         try:
             for _ in range(CHANGES):
-                write(open_route, *protected_state(documents, generator, names))
-            write()
-            expect_open_route(404)
+                vault.write(vault.open_route, *protected_state(session.documents, generator, names))
+            vault.close()
         finally:
             is_done.set()
         intruder.result()

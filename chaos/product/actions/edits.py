@@ -110,6 +110,11 @@ def limit_headers(session, size):
 
 
 @action()
+def trust_cdn(session):
+    session.edit(PLATFORM).trusts_cdn = True
+
+
+@action()
 def enable(session, setting):
     """Enables `health` endpoints, or also `failover`."""
     require(setting == "health" or len(session.deployment.zones) > 1)
