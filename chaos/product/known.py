@@ -26,7 +26,7 @@ def matches(symptom, violation):
 
 
 def load():
-    entries = yaml.safe_load(Path(__file__).with_name("known.yaml").read_text())
+    entries = yaml.safe_load(Path(__file__).with_name("known.yaml").read_text()) or {}
     return [KnownFailure(name, entry["summary"], entry["symptoms"], entry.get("consequences", []), History.parse(entry["history"])) for name, entry in entries.items()]
 
 

@@ -207,6 +207,9 @@ def main():
     for failure in known.KNOWN:
         if failure.id in arguments.known or ("all" in arguments.known and ("cluster" in failure.history.options) == arguments.cluster):
             tasks.append((f"known-{failure.id}", failure.history, failure.id))
+    if arguments.known == ["all"] and not known.KNOWN and not tasks and arguments.histories == 0:
+        print("known.yaml lists no failure to replay")
+        return
     if arguments.cluster or any("cluster" in task[1].options for task in tasks):
         prepare()
         download("crds")
