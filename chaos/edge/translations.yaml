@@ -115,7 +115,6 @@
 
 - source: hiemanshu/home-k8s
   file: kubernetes/apps/network/envoy-gateway/app/securitypolicy.yaml@fcbf8a212e
-  lacks: The original relies on the last slash of its prefix. Torii removes it.
   onGateway: true
   policies:
     AuthorizationPolicy:
@@ -129,7 +128,7 @@
     - *to-portal
     - path: /orders
       headers: {cookie: session=valid, accept: text/html, proxy-authorization: Basic abcd, remote-groups: forged}
-      service: {":path": /api/authz/ext-authz/orders, accept: text/html, proxy-authorization: Basic abcd, x-forwarded-proto: https}
+      service: {":path": /api/authz/ext-authz//orders, accept: text/html, proxy-authorization: Basic abcd, x-forwarded-proto: https}
       backend: {remote-user: jo, remote-groups: null}
 
 - source: jrmatherly/talos-k8s-cluster
