@@ -45,7 +45,7 @@ pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
     matches_required_path,
 };
-pub use key_set::{KeyServer, KeySetSource};
+pub use key_set::{IssuerProtocol, KeyServer, KeySetSource};
 pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
 pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
 pub use responses::{

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::key_set::{KeyServer, KeySetSource};
+use super::key_set::{IssuerProtocol, KeyServer, KeySetSource};
 use super::target::{ExemptRoute, check_exempt_routes};
 use super::values::secure_url;
 use super::{KeyRef, NameRef, TargetReference};
-use crate::gateway_api::{NamespacedName, SourceMeta, descriptor};
+use crate::gateway_api::{BackendRef, NamespacedName, SourceMeta, descriptor};
 use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
 use crate::meta::Resource;
@@ -122,6 +122,13 @@ pub struct ClaimHeader {
 pub struct OidcAuthentication {
     /// The URL of the provider, from which its endpoints and keys are discovered. Required.
     pub issuer: String,
+    /// The Service or Host that gets the requests for discovery, keys and tokens in place of the issuer's
+    /// host, as in the `backendRefs` of an HTTPRoute. Browsers still use the provider's public URLs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend_ref: Option<BackendRef>,
+    /// What `backendRef` speaks: `HTTPS` (the default) or `HTTP`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend_protocol: Option<IssuerProtocol>,
     /// The client ID that the provider has for the gateway. Required.
     pub client_id: String,
     /// The Secret with the client secret. Required.
@@ -276,6 +283,19 @@ impl JwtProvider {
 impl OidcAuthentication {
     fn check(&self, checker: &mut FieldChecker<'_>) {
         checker.reject_if_some("issuer", secure_url(&self.issuer).err());
+        if let Some(backend) = &self.backend_ref {
+            KeyServer::check(backend, checker);
+            checker.reject_if(
+                secure_url(&self.issuer).is_ok_and(|url| url.domain().is_none()),
+                "issuer",
+                "must have a DNS name as its host if backendRef is set",
+            );
+        } else if self.backend_protocol.is_some() {
+            checker.reject(
+                "backendProtocol",
+                "has no effect without backendRef: remove it",
+            );
+        }
         checker.printable("clientId", &self.client_id);
         self.client_secret_ref
             .check(&mut checker.at("clientSecretRef"));
@@ -334,7 +354,12 @@ impl OidcAuthentication {
 
     /// Returns what to fetch.
     pub fn request(&self, policy: &Resource) -> IssuerRequest {
-        IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)
+        let mut request = IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy);
+        if let Some(backend) = &self.backend_ref {
+            request.server = KeyServer::parse(backend, &request.namespace);
+            request.is_plaintext = self.backend_protocol == Some(IssuerProtocol::Http);
+        }
+        request
     }
 }
 
@@ -347,9 +372,12 @@ pub struct IssuerRequest {
     /// `None` selects discovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_set_url: Option<String>,
-    /// Where to connect in place of the host of that URL.
+    /// Where to connect in place of the host of that URL, or of the issuer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<KeyServer>,
+    /// Whether the `server` of a login speaks HTTP without TLS.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_plaintext: bool,
     /// Name of the ConfigMap with the CA certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
@@ -368,6 +396,7 @@ impl IssuerRequest {
             issuer: issuer.to_owned(),
             key_set_url: None,
             server: None,
+            is_plaintext: false,
             ca: ca.map(|ca| ca.name.clone()),
             namespace: meta.name.namespace.to_string(),
             is_global: meta.is_global,

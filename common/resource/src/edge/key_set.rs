@@ -25,7 +25,17 @@ pub struct KeySetSource {
     pub secret_ref: Option<KeyRef>,
 }
 
-/// A valid `jwks.backendRef`.
+/// What the `backendRef` of a login speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum IssuerProtocol {
+    /// The client secret and the tokens are not encrypted.
+    Http,
+    /// The certificate must be valid for the issuer's host.
+    Https,
+}
+
+/// A valid `jwks.backendRef` or `oidc.backendRef`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum KeyServer {
     /// A Service of the zone.
@@ -42,7 +52,16 @@ pub enum KeyServer {
 }
 
 impl KeyServer {
-    fn parse(backend: &BackendRef, default_namespace: &str) -> Option<Self> {
+    pub(super) fn check(backend: &BackendRef, checker: &mut FieldChecker<'_>) {
+        check_backend(backend, checker);
+        checker.reject_if(
+            Self::parse(backend, "").is_none(),
+            "backendRef",
+            "must name a port of a Service, or of a Host with the group torii.io",
+        );
+    }
+
+    pub(super) fn parse(backend: &BackendRef, default_namespace: &str) -> Option<Self> {
         let Ok(port @ 1..) = u16::try_from(backend.port?) else {
             return None;
         };
@@ -70,12 +89,7 @@ impl KeySetSource {
         checker.optional("secretRef", self.secret_ref.as_ref(), KeyRef::check);
         let url = self.url.as_deref();
         if let Some(backend) = &self.backend_ref {
-            check_backend(backend, checker);
-            checker.reject_if(
-                KeyServer::parse(backend, "").is_none(),
-                "backendRef",
-                "must name a port of a Service, or of a Host with the group torii.io",
-            );
+            KeyServer::check(backend, checker);
             checker.reject_if(
                 url.and_then(backend_url).is_none(),
                 "url",

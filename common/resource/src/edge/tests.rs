@@ -29,6 +29,9 @@ AuthenticationPolicy spec.jwt.providers[0].jwks.url {jwt: {providers: [{issuer: 
 AuthenticationPolicy spec.apiKey.clientHeader {apiKey: {secretRef: {name: a}, clientHeader: X-Forwarded-For}}
 AuthenticationPolicy spec.basic.userHeader {basic: {secretRef: {name: a}, userHeader: Authorization}}
 AuthenticationPolicy spec.basic.realm {basic: {secretRef: {name: a}, realm: '%ENVIRONMENT(HOME)%'}}
+AuthenticationPolicy spec.oidc.backendRef {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, backendRef: {group: kuma.io, kind: MeshService, name: a}}}
+AuthenticationPolicy spec.oidc.backendProtocol {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, backendProtocol: HTTP}}
+AuthenticationPolicy spec.oidc.issuer {oidc: {issuer: 'https://10.0.0.1', clientId: a, clientSecretRef: {name: a}, backendRef: {name: a, port: 80}}}
 AuthenticationPolicy spec.oidc.callbackPath {oidc: {issuer: 'https://a', clientId: a, clientSecretRef: {name: a}, callbackPath: '/%REQ(a)%'}}
 AuthenticationPolicy spec.targetRefs[0].kind {none: {}, targetRefs: [{kind: TCPRoute, name: a}]}
 AuthenticationPolicy spec.targetRefs[0].sectionName {none: {}, targetRefs: [{kind: MeshGateway, name: a, sectionName: b}]}
