@@ -439,7 +439,8 @@ fn external(
                 .map(str::to_owned),
         );
         let check = ir::HttpCheck {
-            path_prefix: http.path.map(|path| path.trim_end_matches('/').to_owned()),
+            // Authelia needs the last slash. Alone, it would make the path's first segment look like a host.
+            path_prefix: http.path.filter(|path| path != "/"),
             fixed_path: http.fixed_path,
             original_uri_header: http.original_uri_header,
             response_headers: lowercase(&http.allowed_response_headers),

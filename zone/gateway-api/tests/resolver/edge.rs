@@ -1,6 +1,7 @@
 //! Attachment and conditions of the edge policies and ACMECertificates (decision 041).
 
-use torii_gateway_api::edge::AttachedPolicy;
+use torii_gateway_api::edge::{AttachedPolicy, PolicyContent};
+use torii_ir::edge::ExternalProtocol;
 use torii_resource::edge::ACMECertificate;
 use torii_resource::gateway_api::status::{self, ACCEPTED, RESOLVED_REFS};
 
@@ -346,4 +347,28 @@ fn listener_serves_certificate_of_route_once_issued() {
     );
     zone.remove("ACMECertificate infra/shop");
     assert_eq!(zone.edge().listeners.len(), 1);
+}
+
+fn gateway_policy(zone: &Zone) -> PolicyContent {
+    let policy = &zone.edge().listeners[0].policies[0].policy;
+    policy.content.clone().unwrap()
+}
+
+#[test]
+fn authorization_prefix_keeps_last_slash_unless_it_is_root() {
+    let mut zone = zone();
+    for (path, expected) in [("/a/", Some("/a/")), ("/a", Some("/a")), ("/", None)] {
+        let service = format!("{{backendRef: {{name: a, port: 80}}, http: {{path: '{path}'}}}}");
+        zone.put(
+            "AuthorizationPolicy infra/portal",
+            &format!("{ON_GATEWAY}\nexternal: {service}"),
+        );
+        let PolicyContent::Authorization { external, .. } = gateway_policy(&zone) else {
+            panic!("not an authorization");
+        };
+        let ExternalProtocol::Http(check) = external.unwrap().1.protocol else {
+            panic!("not HTTP");
+        };
+        assert_eq!(check.path_prefix.as_deref(), expected);
+    }
 }
