@@ -255,14 +255,11 @@ impl PolicyReader<'_, '_> {
             COOKIE_KEY_CONTEXT,
             format!("{policy} {client_secret}").as_bytes(),
         );
-        let mut sent_id = oidc.client_id.clone();
-        let mut sent_secret = client_secret.to_owned();
-        // The provider form-decodes both (RFC 6749 §2.3.1), but Envoy does not encode them. It also
-        // copies the ID into URLs as it is.
-        if issuer.needs_basic_auth {
-            sent_id = escape(&sent_id, "%+: &#");
-            sent_secret = escape(&sent_secret, "%+:");
-        }
+        // The provider form-decodes both (RFC 6749 §2.3.1). Envoy encodes nothing in the Authorization
+        // header or in URLs, and leaves `%` as it is in the body, so nothing is encoded twice.
+        let sent_id = escape(&oidc.client_id, "%+: &#");
+        let special = if issuer.needs_basic_auth { "%+:" } else { "%" };
+        let sent_secret = escape(client_secret, special);
         let values = [
             ("client", sent_secret),
             ("cookies", blake3::Hash::from(cookie_key).to_string()),

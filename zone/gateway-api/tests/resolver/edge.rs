@@ -1,7 +1,8 @@
 //! Attachment and conditions of the edge policies and ACMECertificates (decision 041).
 
-use torii_gateway_api::edge::{AttachedPolicy, PolicyContent};
+use torii_gateway_api::edge::{AttachedPolicy, PolicyContent, ResolvedAuthentication};
 use torii_ir::edge::ExternalProtocol;
+use torii_ir::{SecretContent, SecretString};
 use torii_resource::edge::ACMECertificate;
 use torii_resource::gateway_api::status::{self, ACCEPTED, RESOLVED_REFS};
 
@@ -371,4 +372,37 @@ fn authorization_prefix_keeps_last_slash_unless_it_is_root() {
         };
         assert_eq!(check.path_prefix.as_deref(), expected);
     }
+}
+
+/// Returns a zone whose Gateway has a login with these fields. Discovery is assumed.
+fn zone_with_login(flags: &str, fields: &str) -> Zone {
+    let mut zone = Zone::default();
+    zone.0.use_placeholders();
+    let oidc = format!("{{issuer: 'https://id.example', clientSecretRef: {{name: a}}, {fields}}}");
+    zone.put("Gateway infra/edge", &format!("listeners: [{HTTP}]"))
+        .put(
+            &format!("AuthenticationPolicy infra/login {flags}"),
+            &format!("{ON_GATEWAY}\noidc: {oidc}"),
+        );
+    zone
+}
+
+fn authentication(zone: &Zone) -> ResolvedAuthentication {
+    let PolicyContent::Authentication(Some(found)) = gateway_policy(zone) else {
+        panic!("not an authentication");
+    };
+    found
+}
+
+#[test]
+fn client_credentials_are_encoded_for_client_secret_post() {
+    let mut zone = zone_with_login("", "clientId: 'a+b%c&d e'");
+    zone.put("OpaqueSecret infra/a", "data: {a: 'j%41+'}");
+    let found = authentication(&zone);
+    let login = found.check.login().unwrap();
+    assert!(!login.needs_basic_auth);
+    assert_eq!(login.client_id, "a%2Bb%25c%26d%20e");
+    assert_eq!(login.id_token.providers[0].audiences, ["a+b%c&d e"]);
+    let expected = SecretContent::Generic(SecretString::new("j%2541+"));
+    assert_eq!(found.login.unwrap().secrets[0].1.content, expected);
 }
