@@ -1,8 +1,10 @@
 """Sends requests through the policies of translations.yaml, which people wrote for Envoy Gateway and Traefik."""
 
 import fnmatch
+import http.server
 import itertools
 import string
+import threading
 import urllib.parse
 from pathlib import Path
 
@@ -33,6 +35,24 @@ class Portal(Server):
         return 200, {"authorization": "Bearer of-the-portal", "x-authentik-username": "jo", "remote-user": "jo", "set-cookie": "seen=1"}, b""
 
 
+class ProviderService(http.server.BaseHTTPRequestHandler):
+    """Leads to the provider without TLS, like its Service, and records the paths."""
+
+    def relay(self):
+        self.server.paths.add(self.path)
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        headers = {name: self.headers[name] for name in ("authorization", "content-type") if name in self.headers}
+        answer = request("127.0.0.1", self.path, headers, self.command, body or None, host=self.headers["host"], server_name="localhost", port=9443)
+        self.send_response_only(answer.status)
+        self.send_header("content-length", len(answer.body))
+        self.send_header("connection", "close")
+        self.end_headers()
+        self.wfile.write(answer.body)
+
+    protocol_version = "HTTP/1.1"
+    do_GET = do_POST = relay
+
+
 def check_headers(headers, expected):
     """`expected` has a shell pattern for each header, or `None` if it must be absent."""
     for name, pattern in expected.items():
@@ -46,6 +66,9 @@ class Scenario:
         self.site, self.issuer, self.cookies = site, issuer, {}
         self.portal, self.grpc_port = Portal(next(PORTS)), next(PORTS)
         self.grpc = start_grpc_server(self.grpc_port)
+        self.provider = http.server.ThreadingHTTPServer(("127.0.0.1", next(PORTS)), ProviderService)
+        self.provider.paths = set()
+        threading.Thread(target=self.provider.serve_forever, args=(0.05,), daemon=True).start()
 
     def stop_services(self):
         if self.portal:
@@ -55,7 +78,7 @@ class Scenario:
 
     def load(self, source):
         ports = {"HTTP_PORT": self.portal.server_port, "GRPC_PORT": self.grpc_port, "ISSUER_PORT": self.issuer.server_port}
-        cases = yaml.safe_load(string.Template(TABLE).substitute(ports, ISSUER=self.issuer.url))
+        cases = yaml.safe_load(string.Template(TABLE).substitute(ports, ISSUER=self.issuer.url, PROVIDER_PORT=self.provider.server_port))
         return next(case for case in cases if case["source"] == source)
 
     def send(self, url, headers, **options):
@@ -76,10 +99,11 @@ class Scenario:
             url = urllib.parse.urljoin(url, location)
         pytest.fail(f"the login does not end: {url}")
 
-    def check_request(self, path="/", headers=(), token=None, password=None, log_in=False, stop_services=False, status=200, response=None, backend=None, service=None, **options):
+    def check_request(self, path="/", headers=(), token=None, password=None, log_in=False, stop_services=False, status=200, response=None, backend=None, service=None, provider=None, **options):
         """Sends a request, after `log_in` or `stop_services`. `token` has the claims of its bearer token.
 
         `response`, `backend` and `service` are the headers that the client, the application and the authorization service must get.
+        `provider` has all paths that the provider's Service must have got.
         """
         if log_in:
             self.log_in()
@@ -91,6 +115,8 @@ class Scenario:
         check_headers(answer.headers, response or {})
         if backend:
             check_headers(answer.echo["headers"], backend)
+        if provider:
+            assert self.provider.paths == set(provider)
         if service:
             # Health checks have no cookie.
             asked = [entry for entry in self.portal.requests if "cookie" in entry["headers"]][-1]
@@ -102,6 +128,8 @@ def scenario(deployment, issuer, token_requests):
     scenario = Scenario(Site(deployment, "HTTPRoute"), issuer)
     yield scenario
     scenario.stop_services()
+    scenario.provider.shutdown()
+    scenario.provider.server_close()
 
 
 @pytest.mark.parametrize("source", [case["source"] for case in yaml.safe_load(TABLE)])

@@ -10,15 +10,16 @@
 
 - source: 3-Istor/infra-templates
   file: templates/securitypolicy.yaml@026ba2284f
-  lacks: The original reaches the provider through a Service. Torii needs its public URL.
   policies:
     AuthenticationPolicy:
       oidc:
         <<: &login {issuer: "https://localhost:9443", caRef: {name: ca}, clientId: gateway, clientSecretRef: {name: login}}
+        backendRef: &provider {group: torii.io, kind: Host, name: 127.0.0.1, port: $PROVIDER_PORT}
+        backendProtocol: HTTP
         logoutPath: /logout
   requests:
     - {status: 401}
-    - {log_in: true, backend: {authorization: null}}
+    - {log_in: true, backend: {authorization: null}, provider: &internal [/.well-known/openid-configuration, /jwks, /token]}
     - {path: /logout, status: 302}
     - {status: 401}
 
@@ -86,12 +87,11 @@
 
 - source: brandonrc/nebari-security-posture-pack
   file: chart/templates/securitypolicy.yaml@6f1254f3bb, with passThroughAuthHeader
-  lacks: The original's login has a token endpoint inside the cluster. Torii needs the provider's public URL.
   differs: The cookie of the ID token cannot be named. The claim rule does not need that.
   policies:
     AuthenticationPolicy:
       anyOf:
-        - oidc: {<<: *login, scopes: [email], logoutPath: /logout, refresh: true, forwardAccessToken: true}
+        - oidc: {<<: *login, backendRef: *provider, backendProtocol: HTTP, scopes: [email], logoutPath: /logout, refresh: true, forwardAccessToken: true}
         - jwt:
             providers:
               - issuer: $ISSUER
@@ -101,7 +101,7 @@
     - {status: 401}
     - {token: {groups: [staff]}, status: 403}
     - {token: {groups: [staff, admin]}}
-    - {log_in: true, backend: {authorization: Bearer *}}
+    - {log_in: true, backend: {authorization: Bearer *}, provider: *internal}
 
 - source: chirpwireless/reusable-helm-chart
   file: chart/templates/securitypolicy.yaml@48932b1819, with auth.jwt

@@ -4,14 +4,14 @@ use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use http::header::ACCEPT;
+use http::header::{ACCEPT, HOST};
 use http_body_util::{BodyExt as _, Limited};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Certificate, Client, Request, redirect};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use torii_auth::tls::{certificates_from_pem, install_provider};
-use torii_resource::edge::values::{backend_url, secure_url};
+use torii_resource::edge::values::secure_url;
 use torii_runtime::rejection_log::untrusted_message;
 use torii_runtime::settings::is_loopback;
 use url::{Host, Url};
@@ -62,11 +62,20 @@ fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static)
     causes.last().unwrap_or(error)
 }
 
+/// Returns the URL `server` with the path and query of `text`, or `None` if that is not an HTTP URL.
+pub(crate) fn with_origin(text: &str, server: &str) -> Option<Url> {
+    let published = Url::parse(text).ok()?;
+    let mut url = Url::parse(server).ok()?;
+    url.set_path(published.path());
+    url.set_query(published.query());
+    matches!(published.scheme(), "http" | "https").then_some(url)
+}
+
 /// Sends requests over HTTPS, or over HTTP to loopback, and follows no redirects. Clones share
 /// their connections.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
-    /// The only URL of a client that has fixed endpoints.
+    /// The only server of a client that has fixed endpoints.
     backend: Option<Url>,
     client: Client,
     tenant: Option<TenantNetworks>,
@@ -89,8 +98,8 @@ impl HttpClient {
         Self::with_endpoints(server, ca_pem, tenant, None).map_err(|error| error.cause)
     }
 
-    /// With `endpoints`, creates a client that requests only `server`, a [`backend_url`], and connects only to
-    /// them. The caller decides whether a tenant may reach them.
+    /// With `endpoints`, creates a client that sends every request to them, with the scheme and authority of
+    /// `server`, which must have a DNS name. The caller decides whether a tenant may reach them.
     pub(crate) fn with_endpoints(
         server: &Url,
         ca_pem: Option<&[u8]>,
@@ -108,6 +117,7 @@ impl HttpClient {
             // The endpoints share this time, so one that is silent does not use it up.
             builder = builder
                 .no_proxy()
+                .http1_only()
                 .connect_timeout(REQUEST_TIMEOUT)
                 .resolve_to_addrs(server.domain().unwrap_or_default(), endpoints);
         } else if let Some(networks) = &tenant {
@@ -180,6 +190,9 @@ impl HttpClient {
             .client
             .get(url.clone())
             .header(ACCEPT, "application/json, */*");
+        if let Some(backend) = &self.backend {
+            request = request.header(HOST, backend.authority());
+        }
         if let Some(token) = bearer_token {
             request = request.bearer_auth(token);
         }
@@ -217,8 +230,9 @@ impl HttpClient {
         self.execute(request).await
     }
 
-    async fn execute(&self, request: Request) -> Result<http::Response<Vec<u8>>, HttpError> {
+    async fn execute(&self, mut request: Request) -> Result<http::Response<Vec<u8>>, HttpError> {
         let url = self.check_url(request.url().as_str())?;
+        request.url_mut().clone_from(&url);
         let response = self.client.execute(request).await;
         let response = response.map_err(|error| HttpError::new(&url, &error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
@@ -228,11 +242,14 @@ impl HttpClient {
     }
 
     /// Parses a URL, and checks all that needs no DNS. IP addresses do not pass through the resolver.
+    /// A client with fixed endpoints keeps only the path and query.
     pub(crate) fn check_url(&self, text: &str) -> Result<Url, HttpError> {
         if let Some(backend) = &self.backend {
-            return backend_url(text)
-                .filter(|url| url == backend)
-                .ok_or_else(|| HttpError::with_message(&text, &"is not the URL of the backend"));
+            let invalid = || HttpError::with_message(&text, &"must be an http:// or https:// URL");
+            let mut url = with_origin(text, backend.as_str()).ok_or_else(invalid)?;
+            // A port in the URL would replace that of the endpoints.
+            url.set_port(None).map_err(|()| invalid())?;
+            return Ok(url);
         }
         let url = secure_url(text).map_err(|cause| HttpError::with_message(&text, &cause))?;
         let Some(networks) = &self.tenant else {

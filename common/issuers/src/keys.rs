@@ -26,6 +26,7 @@ use torii_runtime::{Backoff, clock};
 use torii_store::View;
 
 use crate::context::{key_of, put_object, read, read_ca, remove};
+use crate::http_client::with_origin;
 use crate::workers::{GroupLimit, Workers, wait_for_change};
 use crate::{HttpClient, HttpError, IssuerContext};
 
@@ -229,7 +230,6 @@ async fn fetch(client: &HttpClient, request: &IssuerRequest) -> Result<IssuerMet
         // resolver rejects a login that lacks an endpoint.
         let usable = |url: Option<String>| url.filter(|url| values::secure_url(url).is_ok());
         metadata.authorization_endpoint = usable(document.authorization_endpoint);
-        metadata.token_endpoint = usable(document.token_endpoint);
         metadata.end_session_endpoint = usable(document.end_session_endpoint);
         for url in metadata
             .authorization_endpoint
@@ -238,8 +238,15 @@ async fn fetch(client: &HttpClient, request: &IssuerRequest) -> Result<IssuerMet
         {
             client.check_url(url)?;
         }
-        if let Some(url) = &metadata.token_endpoint {
-            client.check_destination(url).await?;
+        if request.server.is_some() {
+            // The document chooses only the path, not who gets the client secret.
+            let url = document
+                .token_endpoint
+                .and_then(|url| with_origin(&url, &request.issuer));
+            metadata.token_endpoint = usable(url.map(String::from));
+        } else if let Some(url) = usable(document.token_endpoint) {
+            client.check_destination(&url).await?;
+            metadata.token_endpoint = Some(url);
         }
         // The default is `client_secret_basic` (OpenID Connect Discovery, section 3).
         let mut methods = document

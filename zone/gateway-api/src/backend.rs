@@ -373,7 +373,7 @@ pub(crate) fn resolve_service(
     }
 }
 
-fn local_service(
+pub(crate) fn local_service(
     used: &ServicePortUse,
     objects: &ApiObjects,
     policies: &TlsPolicyTable,

@@ -24,6 +24,8 @@ pub(crate) enum ResolverInput {
     Parent(&'static str, NamespacedName),
     /// The resolved BackendTLSPolicies of a Service.
     BackendTls(NamespacedName),
+    /// A Service with its endpoints.
+    Endpoints(NamespacedName),
     /// Which ports of a Service the failover ports of other zones lead to.
     Offers(NamespacedName),
     /// The resolved edge policy with this key, or whether such an ACMECertificate fits its budget.

@@ -8,6 +8,7 @@ mod client_traffic;
 pub(crate) mod closed;
 pub(crate) mod compile;
 mod global_traffic;
+mod key_server;
 pub(crate) mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -139,9 +140,9 @@ pub struct LoginNeeds {
     pub secrets: [(SecretName, Arc<Secret>); 2],
     /// The DNS name or IP address of the token endpoint.
     pub host: String,
-    /// Its port.
-    pub port: u32,
-    /// Whether it uses TLS.
+    /// The hosts and ports to connect to: that of the token endpoint, or those of the `backendRef`.
+    pub endpoints: Vec<(String, u32)>,
+    /// Whether they use TLS, with a certificate for `host`.
     pub is_secure: bool,
     /// `None` selects the trust store of the proxy's host.
     pub ca: Option<Arc<CaBundle>>,

@@ -493,6 +493,7 @@ impl ApiObjects {
         for service in versions.iter().flatten() {
             let name = &service.meta.name;
             change.services.push(name.clone());
+            change.inputs.push(ResolverInput::Endpoints(name.clone()));
             if before != after {
                 change
                     .inputs

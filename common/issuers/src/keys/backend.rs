@@ -1,4 +1,4 @@
-//! Finds the endpoints of a `jwks.backendRef`. They are read for each fetch, so that the changes of other
+//! Finds the endpoints of an issuer's `backendRef`. They are read for each fetch, so that the changes of other
 //! Services cost nothing.
 
 use std::net::SocketAddr;
@@ -7,6 +7,7 @@ use torii_resource::edge::{IssuerRequest, KeyServer, values};
 use torii_resource::gateway_api::{BackendService, NamespacedName, ReferenceGrant, SourceMeta};
 use torii_resource::{JsonKind as _, Resource};
 use torii_store::View;
+use url::Url;
 
 use crate::context::read;
 use crate::{HttpClient, HttpError, IssuerContext};
@@ -55,9 +56,8 @@ pub(super) async fn client(
     server: &KeyServer,
     ca: Option<&str>,
 ) -> Result<HttpClient, HttpError> {
-    let text = request.key_set_url.as_deref().unwrap_or_default();
-    let url =
-        values::backend_url(text).ok_or_else(|| HttpError::with_message(&text, &"invalid URL"))?;
+    let text = request.key_set_url.as_deref().unwrap_or(&request.issuer);
+    let url = server_url(request).ok_or_else(|| HttpError::with_message(&text, &"invalid URL"))?;
     let mut found = endpoints(context, server)
         .await
         .map_err(|error| HttpError::with_message(&text, &error))?;
@@ -70,6 +70,21 @@ pub(super) async fn client(
     }
     found.truncate(MAX_ENDPOINTS);
     HttpClient::with_endpoints(&url, ca.map(str::as_bytes), tenant, Some(found.as_slice()))
+}
+
+/// A login keeps the issuer's port, because providers build their public URLs from the Host header.
+fn server_url(request: &IssuerRequest) -> Option<Url> {
+    if let Some(text) = &request.key_set_url {
+        return values::backend_url(text);
+    }
+    let mut url = values::secure_url(&request.issuer).ok()?;
+    let scheme = if request.is_plaintext {
+        "http"
+    } else {
+        "https"
+    };
+    url.set_scheme(scheme).ok()?;
+    url.domain().is_some().then_some(url)
 }
 
 async fn endpoints(

@@ -209,6 +209,44 @@ async fn keys_come_from_service_while_grant_allows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn login_backend_gets_requests_whatever_hosts_it_publishes() {
+    let issuer = Issuer::start().await;
+    issuer.discovery(&json!({
+        "issuer": "https://id.test:8443",
+        "authorization_endpoint": "https://login.test/auth",
+        "jwks_uri": "https://keys.test:1/keys",
+        "token_endpoint": "http://other.test/token?a=b",
+    }));
+    let dir = tempfile::tempdir().unwrap();
+    let zone = Zone::open(&dir).await;
+    let _fetcher = zone.start_fetcher();
+    let port = url::Url::parse(&issuer.url).unwrap().port();
+    let mut spec = json!({"oidc": {
+        "issuer": "https://id.test:8443",
+        "clientId": "a",
+        "clientSecretRef": {"name": "a"},
+        "backendRef": {"group": "torii.io", "kind": "Host", "name": "127.0.0.1", "port": port},
+    }});
+    let secure = object(POLICY, "secure.shop", &[], &spec);
+    zone.apply(&secure).await;
+    zone.wait_for(&secure, |found| found.error.is_some()).await;
+    assert_eq!(issuer.requests.load(Ordering::SeqCst), 0);
+
+    spec["oidc"]["backendProtocol"] = json!("HTTP");
+    let plain = object(POLICY, "plain.shop", &[], &spec);
+    zone.apply(&plain).await;
+    let found = zone.wait_for(&plain, |found| found.keys.is_some()).await;
+    assert_eq!(
+        found.authorization_endpoint.unwrap(),
+        "https://login.test/auth"
+    );
+    assert_eq!(
+        found.token_endpoint.unwrap(),
+        "https://id.test:8443/token?a=b"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_follow_issuer_and_outlast_its_failures() {
     let (issuer, dir) = (Issuer::start().await, tempfile::tempdir().unwrap());
     let zone = Zone::open(&dir).await;

@@ -6,7 +6,6 @@ use torii_ir::edge::{self as ir, AuthenticationMethod};
 use torii_ir::name::{LOGIN_SECRET_PREFIX, POLICY_PREFIX};
 use torii_ir::{Secret, SecretContent, SecretName, SecretString};
 use torii_resource::edge::{self as spec, IssuerMetadata, IssuerRequest, credentials, values};
-use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{ApiCondition, KEYS_CURRENT};
 
 use super::compile::{PolicyReader, invalid, ranges};
@@ -100,31 +99,12 @@ impl PolicyReader<'_, '_> {
         Ok((resolved, None))
     }
 
-    fn permit_key_server(&mut self, request: &IssuerRequest) -> Result<(), ApiFailure> {
-        match &request.server {
-            Some(spec::KeyServer::Service {
-                namespace, name, ..
-            }) => {
-                let service = NamespacedName::new(namespace, name);
-                self.reader
-                    .permit(self.meta, "", "Service", &service)
-                    .map_err(|denied| invalid(denied.message))
-            }
-            Some(spec::KeyServer::Host(..)) if request.is_tenant => Err(invalid(
-                "a Host is not allowed, because the author may not change all gateways: use a Service",
-            )),
-            _ => Ok(()),
-        }
-    }
-
     /// Returns the last documents that the zone fetched from an issuer. They have keys.
     fn issuer(
         &mut self,
         field: &str,
         request: &IssuerRequest,
     ) -> Result<IssuerMetadata, ApiFailure> {
-        self.permit_key_server(request)
-            .map_err(|failure| failure.at(&format!("spec.{field}.jwks.backendRef")))?;
         let (name, issuer) = (request.name(), &request.issuer);
         self.reader.depend_on("IssuerMetadata", &name);
         let Some(found) = self
@@ -182,7 +162,11 @@ impl PolicyReader<'_, '_> {
             let field = format!("{at}.providers[{index}]");
             self.ca(&format!("{field}.caRef"), provider.ca_ref.as_ref())?;
             let keys = match provider.request(self.resource) {
-                Some(request) => self.issuer(&field, &request)?.keys.unwrap_or_default(),
+                Some(request) => {
+                    self.permit_key_server(&request)
+                        .map_err(|failure| failure.at(&format!("spec.{field}.jwks.backendRef")))?;
+                    self.issuer(&field, &request)?.keys.unwrap_or_default()
+                }
                 None => {
                     let reference = provider
                         .jwks
@@ -221,7 +205,10 @@ impl PolicyReader<'_, '_> {
                 credentials::single_value(reference.select(data)?)
             })?;
         let ca = self.ca(&format!("{at}.caRef"), oidc.ca_ref.as_ref())?;
-        let issuer = self.issuer(&format!("{at}.issuer"), &oidc.request(self.resource))?;
+        let request = oidc.request(self.resource);
+        self.permit_key_server(&request)
+            .map_err(|failure| failure.at(&format!("spec.{at}.backendRef")))?;
+        let issuer = self.issuer(&format!("{at}.issuer"), &request)?;
         let url = |name: &str, text: Option<&str>| {
             values::secure_url(text.unwrap_or_default()).map_err(|cause| {
                 invalid(format!(
@@ -310,15 +297,28 @@ impl PolicyReader<'_, '_> {
                 removes_token: !oidc.forward_id_token,
             },
         };
+        let host = token_url
+            .host_str()
+            .unwrap_or_default()
+            .trim_matches(['[', ']'])
+            .to_owned();
+        let (endpoints, is_secure) = if let Some(server) = &request.server {
+            (
+                self.token_endpoints(server, request.is_tenant),
+                !request.is_plaintext,
+            )
+        } else {
+            let port = token_url.port_or_known_default().unwrap_or_default();
+            (
+                vec![(host.clone(), u32::from(port))],
+                token_url.scheme() == "https",
+            )
+        };
         let needs = LoginNeeds {
             secrets,
-            host: token_url
-                .host_str()
-                .unwrap_or_default()
-                .trim_matches(['[', ']'])
-                .to_owned(),
-            port: token_url.port_or_known_default().unwrap_or_default().into(),
-            is_secure: token_url.scheme() == "https",
+            host,
+            endpoints,
+            is_secure,
             ca,
         };
         Ok((login, needs))

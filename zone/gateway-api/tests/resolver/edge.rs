@@ -406,3 +406,39 @@ fn client_credentials_are_encoded_for_client_secret_post() {
     let expected = SecretContent::Generic(SecretString::new("j%2541+"));
     assert_eq!(found.login.unwrap().secrets[0].1.content, expected);
 }
+
+#[test]
+fn client_secret_goes_only_to_current_endpoints_of_backend() {
+    let mut zone = zone_with_login("tenant", "clientId: a, backendRef: {name: id, port: 80}");
+    for address in ["10.0.0.1", "10.0.0.2"] {
+        let endpoints =
+            format!("{{address: {address}, port: 81}}, {{address: 127.0.0.1, port: 81}}");
+        zone.put(
+            "BackendService infra/id",
+            &format!("ports: [{{port: 80, endpoints: [{endpoints}]}}]"),
+        );
+        let needs = authentication(&zone).login.unwrap();
+        assert_eq!(needs.endpoints, [(address.to_owned(), 81)]);
+        assert!(needs.is_secure && needs.host == "id.example");
+    }
+    zone.remove("BackendService infra/id");
+    assert!(authentication(&zone).login.unwrap().endpoints.is_empty());
+}
+
+#[test]
+fn login_backend_needs_permission() {
+    for (backend, cause) in [
+        ("namespace: auth", "no ReferenceGrant"),
+        ("group: torii.io, kind: Host", "a Host is not allowed"),
+    ] {
+        let fields = format!("clientId: a, backendRef: {{name: id, port: 80, {backend}}}");
+        let zone = zone_with_login("tenant", &fields);
+        let message = &zone
+            .condition("AuthenticationPolicy infra/login", ACCEPTED)
+            .message;
+        assert!(
+            message.contains("spec.oidc.backendRef") && message.contains(cause),
+            "{message}"
+        );
+    }
+}

@@ -144,16 +144,17 @@ fn filters(spec: &Value) -> impl Iterator<Item = &Value> {
     owners.flat_map(|owner| items(&owner["filters"]))
 }
 
-/// Returns the references to the backends, mirrors, authorization services and key servers of a route or policy.
+/// Returns the references to the backends, mirrors, authorization services and issuers of a route or policy.
 fn backends(spec: &Value) -> impl Iterator<Item = &Value> {
-    let key_sets = items(&spec["anyOf"])
-        .chain([spec])
-        .flat_map(|method| items(&method["jwt"]["providers"]))
-        .map(|provider| &provider["jwks"]);
+    let issuers = items(&spec["anyOf"]).chain([spec]).flat_map(|method| {
+        items(&method["jwt"]["providers"])
+            .map(|provider| &provider["jwks"])
+            .chain([&method["oidc"]])
+    });
     let services = filters(spec)
         .flat_map(|filter| [&filter["requestMirror"], &filter["externalAuth"]])
         .chain([&spec["external"]])
-        .chain(key_sets);
+        .chain(issuers);
     items(&spec["rules"])
         .flat_map(|rule| items(&rule["backendRefs"]))
         .chain(services.map(|service| &service["backendRef"]))

@@ -58,6 +58,10 @@ cases:
           caRef: {name: ca}
       - targetRefs: *on_gateway
         anyOf: [{jwt: *jwt_settings}, {oidc: *oidc_settings}, {apiKey: *key_settings}, {basic: *basic_settings}, {sourceIPs: [192.0.2.1]}]
+      - {targetRefs: *on_gateway, oidc: &internal {<<: *oidc_settings, backendRef: *api, backendProtocol: HTTP}}
+      - {targetRefs: *on_gateway, anyOf: [{oidc: *internal}]}
+      - {targetRefs: *on_gateway, oidc: &weighted {<<: *oidc_settings, backendRef: {<<: *api, weight: 1}}}
+      - {targetRefs: *on_gateway, anyOf: [{oidc: *weighted}]}
   - *keys
   - *ca
   - {type: OpaqueSecret, name: credentials.shop, spec: {data: {client: a, users: 'a:$2y$05$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234', jwks: '{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'}}}

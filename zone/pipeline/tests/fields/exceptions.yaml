@@ -114,6 +114,9 @@
 - kinds: [AuthenticationPolicy]
   fields: ['spec.jwt.providers[].jwks.backendRef', 'spec.anyOf[].jwt.providers[].jwks.backendRef']
   read_by: {common/resource/src/edge/authentication.rs: 'jwks.server(policy)'}
+- kinds: [AuthenticationPolicy]
+  fields: [spec.oidc.backendRef.group, spec.oidc.backendRef.kind, 'spec.anyOf[].oidc.backendRef.group', 'spec.anyOf[].oidc.backendRef.kind']
+  read_by: {common/resource/src/edge/key_set.rs: 'match (backend.group.as_str(), backend.kind.as_deref())'}
 - kinds: [RateLimitPolicy]
   fields: ['spec.key[].client', 'spec.key[].clientAddress']
   read_by: {zone/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}

@@ -77,7 +77,7 @@ impl PolicyNeeds {
                         self.secrets.extend(needs.secrets.iter().cloned());
                         let issuer = source.resource.field(format!("{}.issuer", login.field));
                         let cluster =
-                            Some(token_endpoint(view, &login.token_cluster, needs, issuer));
+                            Some(token_endpoint(view, &login.token_cluster, needs, &issuer));
                         clusters.set(
                             login.token_cluster.clone(),
                             ClusterParts {
@@ -125,7 +125,7 @@ fn token_endpoint(
     view: &GatewayGroupView,
     name: &str,
     needs: &LoginNeeds,
-    source: Source,
+    source: &Source,
 ) -> ir::Cluster {
     let tls = needs.is_secure.then(|| ir::OriginateTls {
         sni: if needs.host.parse::<IpAddr>().is_ok() {
@@ -142,18 +142,21 @@ fn token_endpoint(
         }),
         client_certificate: None,
     });
-    let endpoint = ir::Endpoint {
-        host: needs.host.clone(),
-        port: needs.port,
-        weight: 1,
-        tags: [(EXTERNAL_SERVICE, "token-endpoint")].into_iter().collect(),
-        source,
-    };
-    let endpoints = vec![ir::ExternalEndpoint {
-        endpoint,
-        failover_order: 0,
-        tls,
-    }];
+    let mut endpoints = Vec::new();
+    for (host, port) in &needs.endpoints {
+        let endpoint = ir::Endpoint {
+            host: host.clone(),
+            port: *port,
+            weight: 1,
+            tags: [(EXTERNAL_SERVICE, "token-endpoint")].into_iter().collect(),
+            source: source.clone(),
+        };
+        endpoints.push(ir::ExternalEndpoint {
+            endpoint,
+            failover_order: 0,
+            tls: tls.clone(),
+        });
+    }
     cluster::without_policies(
         name,
         ir::Protocol::Http1,
