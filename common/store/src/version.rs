@@ -23,6 +23,8 @@ pub enum ClusterVersion {
     V2,
     /// Allows rollouts, which an earlier leader would not advance. No format changes.
     V3,
+    /// Adds signals, ceilings, skipped zones and changed secrets to the records of rollouts.
+    V4,
 }
 
 impl ClusterVersion {
@@ -32,7 +34,7 @@ impl ClusterVersion {
         if failpoint::is_enabled("cluster-version-1") {
             Self::V1
         } else {
-            Self::V3
+            Self::V4
         }
     }
 

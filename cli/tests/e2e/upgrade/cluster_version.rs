@@ -48,7 +48,7 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     for index in [0, 1] {
         upgrade_node(&local, index).await;
     }
-    finalize(&local, "version 3 is not supported by global-3").await;
+    finalize(&local, "version 4 is not supported by global-3").await;
     local.global(2).unwrap().stop().await;
     finalize(&local, "failed to read the version of node global-3").await;
     upgrade_node(&local, 2).await;
@@ -67,10 +67,10 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     );
     let refusal = local.torii(&start, &route).await.unwrap_err();
     assert_contains(&refusal.to_string(), "finalize-upgrade");
-    finalize(&local, "the cluster is at version 3").await;
+    finalize(&local, "the cluster is at version 4").await;
     local.torii(&start, &route).await.unwrap();
     let audit = local.torii(&["audit"], "").await.unwrap();
-    assert_contains(&audit, "ClusterVersion 3");
+    assert_contains(&audit, "ClusterVersion 4");
 
     // A member that is rolled back too late keeps its data.
     let member = local.global(2).unwrap();

@@ -82,10 +82,7 @@ impl Admission<'_> {
             mut proposal,
             results,
         } = self.admit(principal, intents, request.owner)?;
-        if *api.mode == Mode::Global && view.cluster_version() < ClusterVersion::V3 {
-            let reason = "rollouts need cluster version 3, because an earlier leader would not advance them. Upgrade all nodes, and run `torii global finalize-upgrade`";
-            return Err(Problem::conflict(reason).into());
-        }
+        self.check_cluster_version()?;
         let strategies = Strategies::new(view);
         let strategy = strategies.choose(request.strategy, &documents, principal)?;
         let mut new = Rollout::default();
@@ -132,6 +129,14 @@ impl Admission<'_> {
         ))
     }
 
+    fn check_cluster_version(self) -> Result<(), Problem> {
+        if *self.api.mode == Mode::Global && self.view.cluster_version() < ClusterVersion::V4 {
+            let reason = "rollouts need cluster version 4, because an earlier leader could not read or advance them. Upgrade all nodes, and run `torii global finalize-upgrade`";
+            return Err(Problem::conflict(reason));
+        }
+        Ok(())
+    }
+
     /// Plans the next attempt of a rollout. The caller becomes its author, so that a tenant does not use
     /// the rights of an admin. An admin's retry keeps the author, so that a tenant's change gains no rights.
     pub(super) fn retry(
@@ -140,6 +145,7 @@ impl Admission<'_> {
         mut rollout: Rollout,
     ) -> Result<Vec<Change>, Problem> {
         let Self { api, view, now } = self;
+        self.check_cluster_version()?;
         let name = rollout.status.name.clone();
         let is_admin = api
             .access

@@ -327,7 +327,7 @@ async fn rollout_fails_once_a_later_write_lets_its_canaries_open_requests() {
                 .with_routes(rollouts::routes().with_extension(zones.clone()));
             let store = &fixture.api.store;
             store
-                .raise_cluster_version(ClusterVersion::V3, None)
+                .raise_cluster_version(ClusterVersion::V4, None)
                 .await
                 .unwrap();
             let admin = User::admin(&fixture);

@@ -28,7 +28,7 @@ async fn with_secret(template: &str) -> Fixture {
         .with_routes(rollouts::routes().with_extension(zones()));
     let store = &fixture.api.store;
     store
-        .raise_cluster_version(ClusterVersion::V3, None)
+        .raise_cluster_version(ClusterVersion::V4, None)
         .await
         .unwrap();
     let admin = User::admin(&fixture);
