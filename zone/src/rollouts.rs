@@ -19,7 +19,7 @@ use torii_api::rollouts::wait_for_record;
 use torii_api_types::rollout::{RolloutZoneState, RolloutZoneStatus};
 use torii_index::ProxyId;
 use torii_resource::{ResourceKey, Revision};
-use torii_rollout::{Record as _, Rollout, RunningRollout, ZoneVerdict};
+use torii_rollout::{Record as _, Rollout, RunningRollout, ZoneCanaries, ZoneVerdict};
 use torii_store::{Batch, Proposal, Store, View};
 
 use crate::api::plan::{self, CandidateEffect};
@@ -200,6 +200,7 @@ impl RolloutRunner {
                 (run.compared_at, run.comparison) = (None, None);
             }
             run.attempt.verdict = ZoneVerdict::current(view, &rollout.status);
+            run.attempt.stored_choice = ZoneCanaries::current(view, &rollout.status);
             run.attempt.rollout = rollout;
             run
         });
@@ -230,6 +231,9 @@ impl RolloutRunner {
                     .start_stage(holder.is_none_or(|holder| holder == at));
             }
             run.attempt.update_replicas(|id| self.replica(id));
+        }
+        for run in runs.iter_mut() {
+            self.store_choice(&mut run.attempt).await;
         }
         let has_blocked = runs.iter().any(|own| own.attempt.is_blocked);
         let statuses = Vec::from_iter(runs.iter().map(|run| RolloutZoneStatus {
@@ -314,6 +318,27 @@ impl RolloutRunner {
             is_pending: status.pending || status.slow_dns_cluster.is_some(),
             rejections,
         })
+    }
+
+    async fn store_choice(&self, attempt: &mut Attempt) {
+        let Some(choice) = attempt.unstored_choice() else {
+            return;
+        };
+        let name = ZoneCanaries::name(&attempt.rollout.status);
+        let plan = |view: &View| {
+            let proposal = Proposal {
+                changes: vec![choice.put(view, name)],
+                ..Proposal::default()
+            };
+            (vec![proposal], ())
+        };
+        let stored = self.store.update("health gate", plan).await;
+        match stored {
+            Ok(_) => attempt.stored_choice = Some(choice),
+            Err(error) => {
+                tracing::warn!(rollout = choice.rollout, %error, "failed to store canaries of rollout; retrying");
+            }
+        }
     }
 
     /// Stores a verdict as a resource. Unlike metadata, that makes a revision, which watchers see.

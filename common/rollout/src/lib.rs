@@ -12,5 +12,5 @@ pub use document::{Content, Document, Staging, preview};
 pub use progress::CommandRefused;
 pub use record::{
     Author, LastAdmission, Record, ResourceDigests, Rollout, RolloutDocuments, RunningRollout,
-    ZoneVerdict, is_record_kind,
+    ZoneCanaries, ZoneVerdict, is_record_kind,
 };

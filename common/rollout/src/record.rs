@@ -32,11 +32,12 @@ pub fn is_record_kind(kind: &str) -> bool {
         LastAdmission::KIND,
         RunningRollout::KIND,
         ZoneVerdict::KIND,
+        ZoneCanaries::KIND,
     ];
     kinds.contains(&kind)
 }
 
-/// A value that is stored under the name of its rollout, except for the one [`LastAdmission`].
+/// A value that is stored under the name of its rollout, except for [`LastAdmission`] and [`ZoneCanaries`].
 pub trait Record: Serialize + DeserializeOwned {
     /// The kind in its key.
     const KIND: &'static str;
@@ -349,5 +350,35 @@ impl ZoneVerdict {
     pub fn current(view: &View, status: &RolloutStatus) -> Option<RolloutZoneStatus> {
         let Self(verdict) = Self::get(view, &status.name)?;
         verdict.is_about(status).then_some(verdict)
+    }
+}
+
+/// The replicas that a zone has chosen, so that it exposes no others after a restart or a failover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZoneCanaries {
+    /// The name of the rollout.
+    pub rollout: String,
+    /// Its attempt.
+    pub attempt: u32,
+    /// The index of the stage.
+    pub stage: usize,
+    /// The Dataplane and the gateway of each canary.
+    pub proxies: Vec<(ResourceKey, ResourceKey)>,
+}
+
+impl Record for ZoneCanaries {
+    const KIND: &'static str = "RolloutCanaries";
+}
+
+impl ZoneCanaries {
+    /// Returns the name of the record. Each control plane runs one rollout at a time, so two records suffice.
+    pub const fn name(status: &RolloutStatus) -> &'static str {
+        if status.from_global { "global" } else { "zone" }
+    }
+
+    /// Returns the choice for the current attempt of a rollout.
+    pub fn current(view: &View, status: &RolloutStatus) -> Option<Self> {
+        Self::get(view, Self::name(status))
+            .filter(|stored| stored.rollout == status.name && stored.attempt == status.attempt)
     }
 }

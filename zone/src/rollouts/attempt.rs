@@ -1,6 +1,7 @@
 //! One attempt of a rollout in this zone: its canaries, the input of its health gate, and its status. Pure:
 //! no I/O, clock or randomness.
 
+mod choice;
 mod counts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +12,8 @@ use torii_api_types::rollout::{
 use torii_api_types::status::original_key;
 use torii_index::ProxyId;
 use torii_resource::ResourceKey;
-use torii_rollout::RunningRollout;
 use torii_rollout::gate::{HealthGate, StageGoal};
+use torii_rollout::{RunningRollout, ZoneCanaries};
 
 use crate::api::plan::{AffectedGateway, CandidateEffect};
 
@@ -40,6 +41,7 @@ pub(super) struct Attempt {
     pub(super) rollout: RunningRollout,
     /// The stored verdict on the current stage.
     pub(super) verdict: Option<RolloutZoneStatus>,
+    pub(super) stored_choice: Option<ZoneCanaries>,
     /// `None` until it is first computed.
     pub(super) effect: Option<CandidateEffect>,
     pub(super) gate: HealthGate,
@@ -89,6 +91,7 @@ impl Attempt {
             gate: new_gate(&rollout),
             rollout,
             verdict: None,
+            stored_choice: None,
             effect: None,
             started_stage: None,
             failure: None,
@@ -193,9 +196,8 @@ impl Attempt {
                     bake_seconds: stage.bake_seconds(),
                     min_requests: strategy.required_requests(),
                 }));
-            self.started_stage = Some(status.stage);
-            // Only `promote` ends a stage that still misses a canary.
-            self.chosen.retain(|id, _| self.replicas.contains_key(id));
+            self.carry_choice_over();
+            self.started_stage = Some(self.rollout.status.stage);
         }
     }
 

@@ -276,3 +276,27 @@ fn broken_health_endpoint_fails_candidate_before_it_is_served() {
     assert_eq!((status.state, attempt.started_stage), (State::Failed, None));
     assert!(status.detail.contains("shop.test") && !status.message.contains("shop.test"));
 }
+
+#[test]
+fn restarted_zone_waits_for_its_earlier_canary() {
+    let before = &mut attempt(&json!([{}]));
+    run(before, true);
+    let first = before.canaries();
+    let after = &mut attempt(&json!([{}]));
+    after.stored_choice = before.unstored_choice();
+    for _ in 0..30 {
+        after.record_second(&BTreeMap::new());
+        after.start_stage(true);
+        after.update_replicas(|id| {
+            if first.contains(id) {
+                None
+            } else {
+                healthy(id)
+            }
+        });
+        assert!(after.canaries().is_empty());
+    }
+    run(after, true);
+    assert_eq!(after.canaries(), first);
+    assert_eq!(after.unstored_choice(), None);
+}
