@@ -1,6 +1,7 @@
 //! Staged rollouts: `/torii/rollouts` (decision 049).
 
 mod failover;
+mod mention;
 mod signal;
 mod verdict;
 
@@ -15,6 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::batch::AppliedBatch;
 use crate::known_or_default;
 pub use failover::FailoverErrors;
+pub use mention::PartMention;
 pub use signal::{Expectation, GateScope, InvalidExpectation, ScopePart, Signal};
 
 /// The request header with the reason why a write skips a required rollout.
@@ -81,6 +83,9 @@ pub struct RolloutStatus {
     pub resources: Vec<RolloutResource>,
     /// What the stages so far have not verified.
     pub unverified: Vec<String>,
+    /// The rules and hostnames in `message` and `unverified`. Hidden from a user with limited access.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mentions: Vec<PartMention>,
     /// The revision that stored the change, once it is `Completed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
@@ -192,6 +197,9 @@ pub struct RolloutZoneStatus {
     pub canaries: Vec<String>,
     /// What the zone cannot verify, such as a proxy without counters.
     pub unknown: Vec<String>,
+    /// The rules and hostnames in `message` and `unknown`. Hidden from a user with limited access.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mentions: Vec<PartMention>,
     /// The seconds of this stage that count as bake time.
     pub baked_seconds: u64,
     /// The bake time of this stage in this zone.

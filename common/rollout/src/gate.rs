@@ -112,7 +112,8 @@ enum Mode {
     /// Has the last alarm, while it can repeat.
     Serving(Option<Alarm>),
     RolledBack(Alarm),
-    Inconclusive(String),
+    /// Has the part that the cause names, and the cause.
+    Inconclusive(Option<ScopePart>, String),
     Failed(SignalEvidence),
 }
 
@@ -192,7 +193,7 @@ impl HealthGate {
             let seconds = std::mem::take(seconds);
             self.set_baseline(&seconds);
         }
-        if matches!(self.mode, Mode::Measuring(_) | Mode::Inconclusive(_)) {
+        if matches!(self.mode, Mode::Measuring(_) | Mode::Inconclusive(..)) {
             self.switch(Mode::Serving(None));
         }
     }
@@ -258,7 +259,7 @@ impl HealthGate {
                 self.await_canaries(alarm, &input)
             }
             Mode::RolledBack(alarm) => self.judge_rollback(alarm),
-            Mode::Measuring(_) | Mode::Inconclusive(_) | Mode::Failed(_) => {}
+            Mode::Measuring(_) | Mode::Inconclusive(..) | Mode::Failed(_) => {}
         }
     }
 
@@ -292,9 +293,10 @@ impl HealthGate {
             } else if self.stage.discarded_seconds >= bake_seconds + MAX_ROLLBACK {
                 // Only a paused rollout gives way to the next one.
                 let seconds = self.stage.discarded_seconds;
-                self.switch(Mode::Inconclusive(format!(
-                    "the stable replicas had errors for {seconds} s of the stage"
-                )));
+                self.switch(Mode::Inconclusive(
+                    None,
+                    format!("the stable replicas had errors for {seconds} s of the stage"),
+                ));
             }
             return;
         }
@@ -314,10 +316,13 @@ impl HealthGate {
         self.switch(if alarm.repeats >= REPEATS {
             Mode::Failed(alarm.evidence)
         } else if self.stage.alarms.len() >= MAX_ALARMS {
-            Mode::Inconclusive(format!(
-                "{MAX_ALARMS} alarms did not follow the change. In the last, {}",
-                alarm.evidence
-            ))
+            Mode::Inconclusive(
+                alarm.evidence.scope.part.clone(),
+                format!(
+                    "{MAX_ALARMS} alarms did not follow the change. In the last, {}",
+                    alarm.evidence
+                ),
+            )
         } else {
             Mode::RolledBack(alarm)
         });
@@ -327,7 +332,7 @@ impl HealthGate {
         if input.is_complete && self.elapsed >= MIN_QUIET {
             self.switch(Mode::Serving(Some(alarm)));
         } else if self.elapsed >= MAX_ABSENCE {
-            self.switch(Mode::Inconclusive(format!(
+            self.switch(Mode::Inconclusive(alarm.scope.part.clone(), format!(
                 "{} left while it served the candidate, and has not returned. If it was removed on purpose, abort the rollout and retry it",
                 alarm.scope
             )));
@@ -344,10 +349,13 @@ impl HealthGate {
         {
             self.switch(Mode::Serving(Some(alarm)));
         } else if self.elapsed >= MAX_ROLLBACK {
-            self.switch(Mode::Inconclusive(format!(
-                "{}, and stayed raised for {MAX_ROLLBACK} s on the stable version",
-                alarm.evidence
-            )));
+            self.switch(Mode::Inconclusive(
+                alarm.evidence.scope.part.clone(),
+                format!(
+                    "{}, and stayed raised for {MAX_ROLLBACK} s on the stable version",
+                    alarm.evidence
+                ),
+            ));
         }
     }
 
@@ -366,7 +374,7 @@ impl HealthGate {
         match self.mode {
             Mode::Measuring(_) => State::Baseline,
             Mode::RolledBack(_) => State::RolledBack,
-            Mode::Inconclusive(_) => State::Inconclusive,
+            Mode::Inconclusive(..) => State::Inconclusive,
             Mode::Failed(_) => State::Failed,
             Mode::Serving(None) if self.suspect.is_some() && !self.is_drained => State::Baking,
             Mode::Serving(None) if is_baked && self.requests() >= goal.min_requests => {

@@ -38,6 +38,7 @@ impl Rollout {
         status.stages = strategy.stages.iter().map(ToString::to_string).collect();
         (status.attempt, status.stage) = (status.attempt + 1, 0);
         (status.unverified, status.zones) = (Vec::new(), Vec::new());
+        status.mentions.clear();
         status.created_at = now;
         self.strategy = strategy;
         (self.has_started, self.is_held, self.is_promoted) = (false, false, false);
@@ -165,6 +166,7 @@ impl Rollout {
             };
             let cause = format!("in zone {}, {}", zone.zone, shorten(&zone.message));
             self.roll_back(phase, &cause, now);
+            self.status.mentions.extend(zone.quote(None, None));
             self.keep_zones(zones);
             return false;
         }
@@ -278,25 +280,22 @@ impl Rollout {
     fn end_stage(&mut self, zones: &[RolloutZoneStatus], now: Timestamp) -> bool {
         let number = self.status.stage + 1;
         let is_last = number >= self.strategy.stages.len();
-        let mut unverified = Vec::new();
         for zone in zones {
             let is_verified = matches!(zone.state, State::Passed | State::Unaffected);
             let is_due = is_last || self.has_reached(zone);
-            let own = (is_due && !is_verified).then_some(&zone.message);
-            let gaps = own.into_iter().chain(&zone.unknown).take(MAX_LISTED);
-            unverified.extend(gaps.map(|gap| format!("zone {}: {}", zone.zone, shorten(gap))));
+            if is_due && !is_verified {
+                self.list_unverified(zone, None, &zone.message);
+            }
+            for (index, gap) in zone.unknown.iter().enumerate().take(MAX_LISTED) {
+                self.list_unverified(zone, Some(index), gap);
+            }
             if is_due && matches!(zone.state, State::Unknown | State::Waiting) {
                 self.skipped_zones.insert(zone.zone.clone());
             }
         }
         if is_last && zones.iter().all(|zone| zone.state == State::Unaffected) {
-            unverified.push("no gateway served the change, because it affects none".to_owned());
-        }
-        for gap in unverified {
-            let listed = &mut self.status.unverified;
-            if listed.len() < MAX_LISTED && !listed.contains(&gap) {
-                listed.push(gap);
-            }
+            let gap = "no gateway served the change, because it affects none";
+            self.status.unverified.push(gap.to_owned());
         }
         self.is_promoted = false;
         if is_last {
@@ -307,6 +306,16 @@ impl Rollout {
             self.set_unblocked(now);
         }
         is_last
+    }
+
+    /// Lists `gap`, which is the zone's message or the entry `source` of its `unknown`.
+    fn list_unverified(&mut self, zone: &RolloutZoneStatus, source: Option<usize>, gap: &str) {
+        let text = format!("zone {}: {}", zone.zone, shorten(gap));
+        let index = self.status.unverified.len();
+        if index < MAX_LISTED && !self.status.unverified.contains(&text) {
+            self.status.mentions.extend(zone.quote(source, Some(index)));
+            self.status.unverified.push(text);
+        }
     }
 
     /// Keeps the evidence with which the rollout ends, within limits that no zone can exceed.
@@ -322,7 +331,15 @@ impl Rollout {
             if serde_json::to_vec(&kept).is_ok_and(|json| json.len() <= MAX_ZONE_BYTES) {
                 return kept;
             }
-            RolloutZoneStatus::new(&zone.zone, &self.status, zone.state, shorten(&zone.message))
+            RolloutZoneStatus {
+                mentions: zone.quote(None, None).into_iter().collect(),
+                ..RolloutZoneStatus::new(
+                    &zone.zone,
+                    &self.status,
+                    zone.state,
+                    shorten(&zone.message),
+                )
+            }
         });
         self.status.zones = kept.collect();
     }

@@ -97,6 +97,7 @@ fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
         status: RolloutStatus {
             from_global: true,
             unverified: Vec::new(),
+            mentions: Vec::new(),
             ..running.status
         },
         strategy: running.strategy,

@@ -413,7 +413,13 @@ impl Attempt {
             });
         status.unknown.extend(gaps);
         if status.bake_seconds > 0 && (lacks_data || status.state == State::Passed) {
-            status.unknown.extend(self.unverified_parts());
+            for (part, text) in self.unverified_parts() {
+                let index = status.unknown.len();
+                if index < MAX_UNKNOWN {
+                    status.mention(Some(index), part);
+                }
+                status.unknown.push(text);
+            }
         }
         if let Some(omitted @ 1..) = status.unknown.len().checked_sub(MAX_UNKNOWN) {
             status.unknown.truncate(MAX_UNKNOWN);

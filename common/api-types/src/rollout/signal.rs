@@ -176,6 +176,8 @@ pub enum ScopePart {
     HealthEndpoint(String),
     /// The proxy `MESH/NAME`.
     Replica(String),
+    /// Stands for a part that the caller may not read.
+    Hidden,
 }
 
 impl fmt::Display for ScopePart {
@@ -186,6 +188,7 @@ impl fmt::Display for ScopePart {
             Self::Handshakes(name) => write!(f, "the TLS listener for {name}"),
             Self::HealthEndpoint(name) => write!(f, "the health endpoint of {name}"),
             Self::Replica(name) => write!(f, "proxy {name}"),
+            Self::Hidden => f.write_str("a rule or hostname that is hidden from you"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Describes the state of the gate, and its evidence.
 
 use torii_api_types::rollout::{
-    GateScope, RolloutZoneState as State, RolloutZoneStatus, Signal, SignalEvidence,
+    GateScope, RolloutZoneState as State, RolloutZoneStatus, ScopePart, Signal, SignalEvidence,
 };
 
 use super::limits::alarm_share;
@@ -96,7 +96,7 @@ impl HealthGate {
                 "{}. It serves the stable version to see whether that ends",
                 alarm.evidence
             ),
-            Mode::Inconclusive(cause) => cause.clone(),
+            Mode::Inconclusive(_, cause) => cause.clone(),
             Mode::Failed(evidence) => {
                 let advice = evidence.advice();
                 format!(
@@ -124,6 +124,9 @@ impl HealthGate {
                 status.baked_seconds, goal.bake_seconds, status.requests, goal.min_requests
             ),
         };
+        if let Some(part) = self.part_in_message() {
+            status.mention(None, part.clone());
+        }
         if status.state != State::Skipped {
             self.describe_limits(status);
         }
@@ -145,6 +148,18 @@ impl HealthGate {
                 .signals
                 .sort_by_key(|evidence| evidence.scope.part.is_some());
             status.signals.truncate(MAX_EVIDENCE);
+        }
+    }
+
+    fn part_in_message(&self) -> Option<&ScopePart> {
+        match &self.mode {
+            Mode::RolledBack(alarm) => alarm.evidence.scope.part.as_ref(),
+            Mode::Failed(evidence) => evidence.scope.part.as_ref(),
+            Mode::Inconclusive(part, _) => part.as_ref(),
+            Mode::Serving(None) if self.state() != State::Skipped => {
+                self.suspect.as_ref()?.part.as_ref()
+            }
+            Mode::Measuring(_) | Mode::Serving(_) => None,
         }
     }
 

@@ -1,5 +1,6 @@
 use RolloutCommand::{Abort, Pause, Promote, Retry};
 use serde_json::{Value, json};
+use torii_api_types::rollout::ScopePart;
 
 use super::*;
 
@@ -319,5 +320,34 @@ fn rollout_of_short_stages_gives_turn_and_continues_at_its_stage() {
             (name, stage)
         );
         next.complete(at(401));
+    }
+}
+
+#[test]
+fn hidden_name_is_in_no_text_of_finished_rollout() {
+    let host = |name: &str| ScopePart::Hostname(name.to_owned());
+    for (state, padding) in [
+        (State::Skipped, 0),
+        (State::Skipped, MAX_ZONE_BYTES),
+        (State::Failed, 0),
+    ] {
+        let mut rollout = started(json!({"stages": [{}]}));
+        let mut zone = RolloutZoneStatus::new("east", &rollout.status, state, "shop.test fails");
+        zone.detail = "x".repeat(padding);
+        zone.mention(None, host("shop.test"));
+        for (index, name) in ["blog.test", "shop.test"].into_iter().enumerate() {
+            zone.unknown.push(format!("{name} is idle"));
+            zone.mention(Some(index), host(name));
+        }
+        command(&mut rollout, Promote);
+        rollout.advance(&[zone], false, at(1));
+        rollout
+            .status
+            .hide_parts(|part, _| *part == host("blog.test"));
+        let shown = serde_json::to_string(&rollout.status).unwrap();
+        assert!(
+            shown.contains("blog.test") && !shown.contains("shop.test"),
+            "{shown}"
+        );
     }
 }

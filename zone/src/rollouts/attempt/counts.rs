@@ -129,20 +129,23 @@ impl Attempt {
     }
 
     /// Names the rules and hostnames that the candidate has not been seen to serve.
-    pub(super) fn unverified_parts(&self) -> Vec<String> {
+    pub(super) fn unverified_parts(&self) -> Vec<(ScopePart, String)> {
         let mut gaps = Vec::new();
         for rule in &self.removed_in_use {
-            gaps.push(format!("the change removes {rule}, which had requests"));
+            gaps.push((
+                rule.clone(),
+                format!("the change removes {rule}, which had requests"),
+            ));
         }
         for (key, gateway) in self.effect.iter().flat_map(|effect| &effect.gateways) {
             for (port, part) in gateway.parts.all() {
                 let scope = GateScope {
                     gateway: key.clone(),
                     port,
-                    part: Some(part),
+                    part: Some(part.clone()),
                 };
                 if !self.gate.has_verified(&scope) {
-                    gaps.push(format!("too few successes were counted for {scope}"));
+                    gaps.push((part, format!("too few successes were counted for {scope}")));
                 }
             }
         }

@@ -126,6 +126,8 @@ fn inserted_rule_is_not_verified_by_requests_of_rule_that_it_shifts() {
         attempt.start_stage(true);
         attempt.update_replicas(healthy);
     }
+    let mention = attempt.status(true).quote(Some(0), None).unwrap();
+    assert_eq!(mention.part, rule(0, "/checkout"));
     let unknown = attempt.status(true).unknown;
     assert!(
         unknown.len() == 1 && unknown[0].contains("/checkout"),

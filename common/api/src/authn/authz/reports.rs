@@ -18,7 +18,7 @@ use torii_resource::gateway_api::{self, NamespacedName};
 use torii_resource::kinds::{Dataplane, Zone};
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
-use torii_resource::served_hostnames::Hostnames;
+use torii_resource::served_hostnames::{Hostnames, declared};
 use torii_resource::targetref::PolicyRole;
 use torii_resource::{Kind as _, ResourceKey, hostname, registry};
 use torii_store::View;
@@ -242,7 +242,7 @@ impl ReportFilter {
         }
     }
 
-    /// Filters a rollout whose resources the caller may read. Its alarms stay, because they explain it.
+    /// Filters a rollout whose resources the caller may read. The figures of its alarms stay, because they explain it.
     pub(crate) fn rollout(&self, status: &mut RolloutStatus) {
         for zone in &mut status.zones {
             zone.canary_gateways.clear();
@@ -250,13 +250,32 @@ impl ReportFilter {
             if !zone.detail.is_empty() {
                 HIDDEN.clone_into(&mut zone.detail);
             }
-            zone.signals.retain(|evidence| match &evidence.scope.part {
-                Some(ScopePart::Rule { route, .. }) => self.shows(route, &zone.zone),
-                _ => {
-                    evidence.scope.port.is_none() || self.shows(&evidence.scope.gateway, &zone.zone)
-                }
+            zone.signals.retain(|evidence| {
+                evidence.scope.port.is_none() || self.shows(&evidence.scope.gateway, &zone.zone)
             });
         }
+        // A change to a wildcard or to a shared backend also reaches the hostnames of other teams.
+        let mut hostnames = Hostnames::from(["*".to_owned()]);
+        for changed in &status.resources {
+            if let Some(stored) = self.view.get(&changed.resource)
+                && self.permissions.can_read(stored)
+            {
+                hostnames.extend(declared(stored.key.kind.as_str(), &stored.spec));
+            }
+        }
+        let staged: BTreeSet<_> = status
+            .resources
+            .iter()
+            .map(|changed| changed.resource.clone())
+            .collect();
+        status.hide_parts(|part, zone| match part {
+            ScopePart::Rule { route, .. } => staged.contains(route) || self.shows(route, zone),
+            ScopePart::Hostname(name)
+            | ScopePart::Handshakes(name)
+            | ScopePart::HealthEndpoint(name) => hostnames.contains(name),
+            ScopePart::Replica(_) => true,
+            ScopePart::Hidden => false,
+        });
     }
 
     /// Filters a plan. Only admins get its samples, and they have no filter.
