@@ -28,6 +28,7 @@ STATUS = "common/status common/api-types/src/status* common/api/src/status* glob
 FAULT_TESTS = "chaos/system/src chaos/system/tests/faults deploy/local"
 HARNESS = "chaos/run chaos/requirements.txt chaos/pytest.ini chaos/__init__.py chaos/conftest.py chaos/harness"
 LOCAL_HARNESS = f"{HARNESS} chaos/local"
+EDGE_POLICIES = "common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge*"
 FAILOVER = "zone/gateway-api/src/failover.rs zone/ir/src/failover.rs zone/src/reconcilers/failover_ports.rs zone/src/cross_zone*"
 ROLLOUTS = "common/rollout common/api/src/rollouts* zone/src/rollouts* zone/src/engine/rollouts* cli/src/commands/rollout*"
 KUBERNETES = f"zone/kube/src deploy/helm deploy/container chaos/kubernetes {HARNESS}"
@@ -117,13 +118,22 @@ SUITES = [
         "edge",
         "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`)",
         f'{RUN_EDGE} "$CASE"',
-        inputs="common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge* "
-        "zone/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
+        inputs=f"{EDGE_POLICIES} zone/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
         f"common/issuers chaos/edge {LOCAL_HARNESS} docs/guides/security/login.md {ENVOY}",
         seconds=480,
         needs=EDGE,
-        short="CASE='not test_certificates'",
-        full="CASE='not test_certificates'",
+        short="CASE='not (test_certificates or test_providers)'",
+        full="CASE='not (test_certificates or test_providers)'",
+        lane=PROCESS_LANE,
+    ),
+    Suite(
+        "login",
+        "only the tests of test-edge that log in at oidc-provider and Django OAuth Toolkit with each of their behaviors (CASE=expression)",
+        f'{RUN_EDGE} "test_providers${{CASE:+ and ($CASE)}}"',
+        inputs=f"{EDGE_POLICIES} common/issuers/src/keys* chaos/edge/conftest.py chaos/edge/*provider* {LOCAL_HARNESS} "
+        f"docs/guides/security/login.md {ENVOY}",
+        seconds=180,
+        needs=EDGE,
         lane=PROCESS_LANE,
     ),
     # It is exclusive because it runs four groups at once.

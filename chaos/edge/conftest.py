@@ -4,11 +4,10 @@ import itertools
 
 import pytest
 
-from chaos.harness.clients import request
-from chaos.harness.wait import wait_until
+from chaos.edge.providers import Program, Provider
 from chaos.local import services
 from chaos.local.browser import open_page
-from chaos.local.deployment import PROXIES, ZONES, Deployment, Process, clear_directory
+from chaos.local.deployment import PROXIES, ZONES, Deployment, clear_directory
 from chaos.local.resources import APIS, Site, certificate_secrets
 from chaos.local.services import SERVICES, Certificate
 
@@ -53,15 +52,11 @@ def issuer(deployment):
 @pytest.fixture(scope="session")
 def token_requests(deployment):
     """Starts the OpenID Connect provider, and returns a function that counts its requests for tokens."""
-    certificate = deployment.wildcard
-    provider = Process("provider", "node", __file__.replace("conftest.py", "provider.js"), certificate.path, certificate.key_path)
-
-    def count():
-        return int(request("127.0.0.1", "/token-requests", host="localhost", tls=True, port=9443).body)
-
-    wait_until(lambda: count() == 0)
-    yield count
+    program = Program("oidc_provider")
+    provider = Provider(program, deployment.wildcard, port=9443)
+    yield lambda: len(provider.logins() + provider.refreshes())
     provider.stop()
+    program.stop()
 
 
 @pytest.fixture

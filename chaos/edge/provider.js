@@ -1,48 +1,67 @@
-// Usage: node provider.js CERTIFICATE KEY
+// Usage: node provider.js PORT
 //
-// An OpenID Connect provider at https://localhost:9443 that logs `jo` in without a form. The scope `large` gives ID tokens
-// of 11 kB. /token-requests counts the requests for tokens.
+// Runs oidc-provider, which logs `jo` in without a form. PUT /settings takes the `Settings` of providers.py, and keeps all sessions.
 "use strict";
 
 const crypto = require("node:crypto");
-const fs = require("node:fs");
-const https = require("node:https");
+const http = require("node:http");
+const { json } = require("node:stream/consumers");
 
-async function main() {
-  const { default: Provider } = await import(require.resolve("oidc-provider"));
-  const { privateKey } = crypto.generateKeyPairSync("rsa", { modulusLength: 2048 });
-  const client = (client_id, ...hosts) => ({
+function configuration(settings) {
+  const client = (client_id) => ({
     client_id,
-    client_secret: "a secret+with/symbols",
-    redirect_uris: hosts.map((host) => `https://${host}/oauth2/callback`),
+    client_secret: settings.client_secret,
+    token_endpoint_auth_method: settings.client_authentication[0],
+    redirect_uris: [settings.callback_url],
+    post_logout_redirect_uris: settings.post_logout_urls,
     grant_types: ["authorization_code", "refresh_token"],
   });
-  const provider = new Provider("https://localhost:9443", {
-    clients: [client("gateway", "shop.example.com"), client("proxy", "shop.example.com")],
-    jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "1" }] },
+  return {
+    clients: [client("gateway"), client("proxy")],
+    clientAuthMethods: settings.client_authentication,
+    jwks: { keys: settings.keys.map((pem) => crypto.createPrivateKey(pem).export({ format: "jwk" })) },
     claims: { openid: ["sub", "groups"], email: ["email", "email_verified"], large: ["padding"] },
     conformIdTokenClaims: false,
     findAccount: (_, sub) => ({
       accountId: sub,
       claims: () => ({ sub, groups: ["admin"], email: `${sub}@example.com`, email_verified: true, padding: "x".repeat(8000) }),
     }),
-    issueRefreshToken: () => true,
-    features: { devInteractions: { enabled: false } },
-    ttl: Object.fromEntries(["AccessToken", "Grant", "IdToken", "Interaction", "RefreshToken", "Session"].map((name) => [name, 600])),
-  });
+    ...(settings.refresh_needs_consent ? {} : { issueRefreshToken: () => true }),
+    rotateRefreshToken: settings.rotates_refresh_tokens,
+    features: { devInteractions: { enabled: false }, rpInitiatedLogout: { enabled: settings.has_logout } },
+    ttl: {
+      ...Object.fromEntries(["Grant", "Interaction", "RefreshToken", "Session"].map((name) => [name, 86400])),
+      AccessToken: settings.access_token_seconds,
+      IdToken: settings.id_token_seconds,
+    },
+  };
+}
 
-  let tokenRequests = 0;
-  const callback = provider.callback();
-  const tls = { cert: fs.readFileSync(process.argv[2]), key: fs.readFileSync(process.argv[3]) };
-  https.createServer(tls, async (request, response) => {
-    if (request.url === "/token") tokenRequests++;
-    if (request.url === "/token-requests") return response.end(String(tokenRequests));
-    if (!request.url.startsWith("/interaction/")) return callback(request, response);
+// oidc-provider has no setting for this.
+async function omitIdTokenFromRefresh(context, next) {
+  await next();
+  if (context.oidc?.params?.grant_type === "refresh_token") delete context.body.id_token;
+}
+
+async function main() {
+  const { default: Provider } = await import(require.resolve("oidc-provider"));
+  const { createMemoryAdapter } = await import(require.resolve("oidc-provider/lib/adapters/memory_adapter.js"));
+  const adapter = createMemoryAdapter();
+  let provider;
+  http.createServer(async (request, response) => {
+    if (request.url === "/settings") {
+      const settings = await json(request);
+      provider = new Provider(settings.issuer, { ...configuration(settings), adapter });
+      provider.proxy = true;
+      if (!settings.refreshes_id_token) provider.use(omitIdTokenFromRefresh);
+      return response.end();
+    }
+    if (!request.url.startsWith("/interaction/")) return provider.callback()(request, response);
     const { params } = await provider.interactionDetails(request, response);
     const grant = new provider.Grant({ accountId: "jo", clientId: params.client_id });
     grant.addOIDCScope(params.scope);
     await provider.interactionFinished(request, response, { login: { accountId: "jo" }, consent: { grantId: await grant.save() } });
-  }).listen(9443);
+  }).listen(process.argv[2], "127.0.0.1");
 }
 
 main();
