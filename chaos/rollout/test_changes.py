@@ -66,9 +66,8 @@ def test_case_07_good_change_completes_unnoticed(deployment, site, socket_servic
         revision = rollout.wait_for("Completed")["revision"]
         wait(lambda: not deployment.canaries())
         traffic.wait_for("green", count=200)
-        # Completion only tells each agent that it may save its configuration.
-        before = {address: count + 1 for address, count in before.items()}
-        wait(lambda: site.xds_responses() == before)
+        # Completion only tells each agent that its file is stale and that it may save again, in one or two responses.
+        wait(lambda: all(count - before[address] in (1, 2) for address, count in site.xds_responses().items()))
         assert rollout.revisions(site.kind) == [revision]
 
         deployment.torii("undo", revision)

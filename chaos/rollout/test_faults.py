@@ -93,17 +93,15 @@ def test_lost_canary_is_retried_and_never_replaced(deployment, site, traffic):
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute"])
-def test_canary_has_no_saved_configuration_until_rollback(deployment, site, traffic):
+def test_canary_restarts_on_stable_version_without_its_zone(deployment, site, traffic):
     def saved(address):
         return list((DIR / proxy_name(address)).rglob("*.config"))
 
     wait(lambda: all(map(saved, site.zones)))
     rollout = site.roll_out([site.app("green")], stage("east", bake="1h"), flags=[IGNORE_TIMING])
     canary = rollout.canary()
-    wait(lambda: not saved(canary))
-    assert all(map(saved, site.others(canary)))
-    rollout.command("abort")
-    wait(lambda: saved(canary))
+    traffic.wait_for("green", [canary], count=200)
+    assert saved(canary)
     deployment.processes["east"].stop(signal.SIGKILL)
     deployment.processes[proxy_name(canary)].stop(signal.SIGKILL)
     deployment.processes[proxy_name(canary)].start()

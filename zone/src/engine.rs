@@ -102,6 +102,7 @@ pub(crate) struct Engine {
     saved_records: watch::Sender<GatewayRecords>,
     /// The candidates of the running rollouts: at most one of the global, and one of the zone.
     staged: Vec<StagedVersion>,
+    stable_of_canaries: rollouts::StableOfCanaries,
     ingress_subsets: RecentSubsets,
     egress_subsets: RecentSubsets,
     interner: XdsInterner,
@@ -147,6 +148,7 @@ impl Engine {
             containment: Containment::default(),
             saved_records: watch::Sender::default(),
             staged: Vec::new(),
+            stable_of_canaries: rollouts::StableOfCanaries::new(),
             ingress_subsets: RecentSubsets::default(),
             egress_subsets: RecentSubsets::default(),
             interner: XdsInterner::default(),

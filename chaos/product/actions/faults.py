@@ -52,7 +52,7 @@ def wait_for_gateways(session, parts):
     for proxy in set(parts) & set(session.deployment.proxies):
         # An agent deletes a saved configuration that it cannot replace.
         has_lost_file = any(proxy in parts_on(session, service_of(session, step.split()[1]).host) for step in session.episode if step.startswith("fill-disk"))
-        # So does a canary, which then needs its zone.
+        # So does a canary once the stable version changes, as it does whenever the rollout completes.
         zone = {f"{zone_of(proxy)}-zone", *(WEST_NODES if zone_of(proxy) == "west" else ())}
         lacks_zone = zone & state.impaired or ("partition", proxy) in session.faults
         may_be_canary = session.rollout or any(step.startswith(("roll-out", "finish-rollout")) for step in session.episode)

@@ -257,8 +257,8 @@ impl XdsCache {
             return;
         }
         written.is_deleted = false;
-        if !written.is_suspended && self.lock().holds_candidate() {
-            // The file would miss later writes, and so allow what they deny.
+        if !written.is_suspended && self.lock().lacks_stable_version() {
+            // The file may miss later writes, and so allow what they deny.
             written.content = None;
             let _ = tokio::task::spawn_blocking(move || state_dir.remove(StateFile::Config)).await;
             return;

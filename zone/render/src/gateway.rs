@@ -32,7 +32,7 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::slot;
 use crate::tls::secret;
 use crate::{cluster, endpoint};
-pub use runtime::{is_candidate, mark_candidate};
+pub use runtime::{StableVersion, candidate_mark, mark_candidate};
 
 use host_tables::HostTables;
 use route_table::EncodedTable;

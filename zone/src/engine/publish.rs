@@ -161,7 +161,8 @@ impl Engine {
                 examination: None,
             };
             if self.staged_for(&id).is_some() {
-                torii_render::gateway::mark_candidate(Arc::make_mut(&mut desired.snapshot));
+                let stable = self.track_stable_version(&id);
+                torii_render::gateway::mark_candidate(Arc::make_mut(&mut desired.snapshot), stable);
             }
             if let Some(inputs) = gateway {
                 let rejections = self.candidate_rejections(&id, &inputs);

@@ -3,13 +3,14 @@
 //! Every batch reaches all versions, so endpoints and plain writes take effect on the canaries too. A
 //! candidate therefore equals the stable version once its change is stored, and dropping it changes no route.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::rollout::RolloutZoneStatus;
 use torii_api_types::status::ProblemCode;
 use torii_index::{AffectedProxies, Index, ProxyId};
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
+use torii_render::gateway::StableVersion;
 use torii_resource::tags::SERVICE;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::Batch;
@@ -38,7 +39,31 @@ pub(super) struct StagedVersion {
     pub(super) candidate: Candidate,
 }
 
+/// The stable version that each canary last served, without endpoints. `None` if that is unknown.
+pub(super) type StableOfCanaries = BTreeMap<ProxyId, Option<torii_ir::Gateway>>;
+
 impl Engine {
+    /// Compares the stable version with the one at a canary's first candidate.
+    pub(super) fn track_stable_version(&mut self, id: &ProxyId) -> StableVersion {
+        let mut current = self
+            .index
+            .view(id)
+            .and_then(|view| self.groups.gateway(&view.group).cloned());
+        if let Some(gateway) = &mut current {
+            gateway.endpoints.clear();
+        }
+        let was_served = self.snapshots.desired(id).is_some();
+        let served = self
+            .stable_of_canaries
+            .entry(id.clone())
+            .or_insert_with(|| if was_served { current.clone() } else { None });
+        if served.is_some() && *served == current {
+            StableVersion::Unchanged
+        } else {
+            StableVersion::Changed
+        }
+    }
+
     /// Returns the position in `staged` of the version that a canary serves.
     pub(super) fn staged_for(&self, id: &ProxyId) -> Option<usize> {
         self.staged
@@ -126,6 +151,8 @@ impl Engine {
     }
 
     fn stage(&mut self, rollouts: Vec<ServedRollout>, affected: &mut AffectedProxies) {
+        self.stable_of_canaries
+            .retain(|id, _| rollouts.iter().any(|rollout| rollout.canaries.contains(id)));
         let mut dropped = std::mem::take(&mut self.staged);
         let (mut switched, mut has_new) = (BTreeSet::new(), false);
         for rollout in rollouts {

@@ -10,7 +10,7 @@ use torii_ir::name::LOGIN_SECRET_PREFIX;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
-use torii_render::gateway::is_candidate;
+use torii_render::gateway::{StableVersion, candidate_mark};
 use torii_render::trial::is_trial;
 use torii_render::{TypeUrl, XdsResource};
 
@@ -73,6 +73,8 @@ pub(super) struct AcceptedConfig {
     is_canary: bool,
     /// Whether Envoy may have resources of a candidate. They are replaced only after the mark is gone.
     holds_candidate: bool,
+    /// The version and the resources from before the candidate, unless they may be stale.
+    stable: Option<(u64, Vec<SavedResource>)>,
 }
 
 /// Envoy's rejection of a response that had a resource.
@@ -173,6 +175,19 @@ impl AcceptedConfig {
         self.types.entry(other.to_owned()).or_default().saved = others;
     }
 
+    fn record_mark(&mut self, mark: Option<StableVersion>) {
+        match mark {
+            None => {}
+            Some(StableVersion::Unchanged) if self.is_canary => {}
+            Some(StableVersion::Unchanged) if self.is_settled() && !self.holds_candidate => {
+                self.stable = self.version().map(|version| (version, self.resources()));
+            }
+            Some(_) => self.stable = None,
+        }
+        self.is_canary = mark.is_some();
+        self.holds_candidate |= self.is_canary;
+    }
+
     pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
         if self.source == Source::Zone {
             self.drop_outdated(response);
@@ -180,8 +195,7 @@ impl AcceptedConfig {
                 && let Some(layer) = response.resources.first()
                 && let Some(body) = &layer.resource
             {
-                self.is_canary = is_candidate(&body.value);
-                self.holds_candidate |= self.is_canary;
+                self.record_mark(candidate_mark(&body.value));
             }
         }
         let state = self.types.entry(response.type_url.clone()).or_default();
@@ -320,19 +334,25 @@ impl AcceptedConfig {
                 .all(|state| state.offered.is_empty() || !state.is_requested_on_stream)
     }
 
-    pub(super) fn holds_candidate(&self) -> bool {
-        self.holds_candidate
+    /// Returns whether Envoy has a candidate, and what it had before may be stale.
+    pub(super) fn lacks_stable_version(&self) -> bool {
+        self.holds_candidate && self.stable.is_none()
     }
 
     /// Allows saving again after a rollout, if Envoy [is settled](Self::is_settled).
     pub(super) fn forget_candidate(&mut self) {
         if self.is_settled() {
             self.holds_candidate = false;
+            self.stable = None;
         }
     }
 
     /// Records that a minute has passed.
     pub(super) fn record_minute(&mut self) {
+        // Without the mark, nothing announces changes to an Envoy that never settles.
+        if self.is_connected && !self.is_canary {
+            self.stable = None;
+        }
         let Some(listeners) = self.types.get_mut(LISTENER).filter(|_| self.is_connected) else {
             return;
         };
@@ -376,11 +396,18 @@ impl AcceptedConfig {
     /// Returns a number that changes with [`Self::resources`], or `None` if they are no better than
     /// the file that they came from, or may be a candidate.
     pub(super) fn version(&self) -> Option<u64> {
-        (self.has_listeners && self.version > 0 && !self.holds_candidate).then_some(self.version)
+        if self.holds_candidate {
+            return self.stable.as_ref().map(|(version, _)| *version);
+        }
+        (self.has_listeners && self.version > 0).then_some(self.version)
     }
 
     /// Returns what Envoy has, and the saved versions of what it still waits for or has rejected.
+    /// For a canary, returns what it had before the candidate.
     pub(super) fn resources(&self) -> Vec<SavedResource> {
+        if let Some((_, resources)) = &self.stable {
+            return resources.clone();
+        }
         let awaits_first = |state: &TypeState| state.is_requested && !state.has_response;
         // Envoy requests a route table only after it has processed the scope that names it.
         let lacks_scopes = self

@@ -17,17 +17,27 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire::{self, tag};
 
 const NAME: &str = "gateway.listeners";
-/// The key that only a canary's layer has.
+/// The key that only a canary's layer has. Its value says whether the stable version is unchanged.
 const CANDIDATE_KEY: &str = "torii.rollout.candidate";
+
+/// What has happened to the stable version since a proxy became a canary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StableVersion {
+    /// At most its endpoints differ.
+    Unchanged,
+    /// It may have a restriction that the proxy has not saved.
+    Changed,
+}
 
 /// Tells the agent that a gateway's `snapshot` is the candidate of a rollout. The xDS server sends the
 /// layer before all other resources.
-pub fn mark_candidate(snapshot: &mut XdsSnapshot) {
+pub fn mark_candidate(snapshot: &mut XdsSnapshot, stable: StableVersion) {
     let Some(runtime) = snapshot.get(TypeUrl::Runtime, NAME) else {
         return;
     };
     let mut body = runtime.body.to_vec();
-    let mark = BTreeMap::from([(CANDIDATE_KEY, Kind::BoolValue(true))]);
+    let is_unchanged = stable == StableVersion::Unchanged;
+    let mark = BTreeMap::from([(CANDIDATE_KEY, Kind::BoolValue(is_unchanged))]);
     // Protobuf merges the occurrences of a message field.
     wire::append(&mut body, tag::runtime::LAYER, &wire::encode_struct(&mark));
     snapshot.upsert(
@@ -36,10 +46,13 @@ pub fn mark_candidate(snapshot: &mut XdsSnapshot) {
     );
 }
 
-/// Returns whether an encoded `Runtime` has the mark of [`mark_candidate`].
-pub fn is_candidate(runtime: &[u8]) -> bool {
-    let layer = Runtime::decode(runtime).unwrap_or_default().layer;
-    layer.is_some_and(|layer| layer.fields.contains_key(CANDIDATE_KEY))
+/// Returns the mark of [`mark_candidate`], if an encoded `Runtime` has one.
+pub fn candidate_mark(runtime: &[u8]) -> Option<StableVersion> {
+    let layer = Runtime::decode(runtime).ok()?.layer?;
+    match layer.fields.get(CANDIDATE_KEY)?.kind {
+        Some(Kind::BoolValue(true)) => Some(StableVersion::Unchanged),
+        _ => Some(StableVersion::Changed),
+    }
 }
 
 /// Builds the runtime layer from the connection limits of the listeners, and the drain.

@@ -278,22 +278,32 @@ fn secrets_of_login_are_kept_with_their_saved_table() {
 }
 
 #[test]
-fn nothing_is_saved_until_candidate_is_replaced() {
+fn canary_saves_stable_version_until_that_changes() {
     let name = "gateway.listeners";
     let layer =
         |version: &str, body: Vec<u8>| resource(TypeUrl::Runtime.as_str(), name, version, body);
-    let mut snapshot = torii_render::XdsSnapshot::default();
-    snapshot.upsert(
-        TypeUrl::Runtime,
-        XdsResource::from_body(name, Vec::<u8>::new().into()),
-    );
-    torii_render::gateway::mark_candidate(&mut snapshot);
-    let marked = snapshot.get(TypeUrl::Runtime, name).unwrap().body.to_vec();
+    let marked = |stable: StableVersion| {
+        let mut snapshot = torii_render::XdsSnapshot::default();
+        snapshot.upsert(
+            TypeUrl::Runtime,
+            XdsResource::from_body(name, Vec::<u8>::new().into()),
+        );
+        torii_render::gateway::mark_candidate(&mut snapshot, stable);
+        snapshot.get(TypeUrl::Runtime, name).unwrap().body.to_vec()
+    };
 
     let config = &mut connected(Vec::new());
-    accept(config, layer("marked", marked));
+    accept(config, listener("first", &[true]));
+    let version = config.version().unwrap();
+    accept(config, layer("marked", marked(StableVersion::Unchanged)));
     accept(config, listener("candidate", &[true]));
     config.forget_candidate();
+    assert!(!config.lacks_stable_version());
+    assert_eq!(config.version(), Some(version));
+    assert_eq!(config.resources()[0].resource.version, "first");
+
+    accept(config, layer("stale", marked(StableVersion::Changed)));
+    assert!(config.lacks_stable_version());
     assert_eq!(config.version(), None);
 
     accept(config, layer("plain", Vec::new()));
