@@ -7,8 +7,12 @@ use torii_status_proto::traffic::v1::{Counts, HostEvent, HostSeries, Outcome};
 
 use super::entry::{TrafficEntry, split_series};
 
-/// Maximum number of series in a report. Clients choose the names.
-const MAX_SERIES: usize = 2_000;
+/// Number of series in a report that any name may take. Clients choose the names.
+const SHARED_SERIES: usize = 2_000;
+/// Further series for each route and outcome, so that invented names compete only where they match.
+const RESERVED_SERIES: usize = 32;
+/// Maximum number of series in a report.
+const MAX_SERIES: usize = 10_000;
 
 /// One request, probe or TLS connection.
 #[derive(Debug)]
@@ -16,6 +20,8 @@ pub(super) struct HostEntry<'a> {
     port: u32,
     event: HostEvent,
     host: &'a str,
+    /// The [`TrafficEntry::series`] of a request. For a connection, whether it has a filter chain.
+    route: &'a str,
     outcome: Outcome,
     duration_us: Option<u64>,
 }
@@ -25,6 +31,7 @@ impl<'a> HostEntry<'a> {
     pub(super) fn of_request(entry: &TrafficEntry<'a>) -> Option<Self> {
         Some(Self {
             host: entry.sample.split('\t').nth(1)?,
+            route: entry.series,
             port: split_series(entry.series).0,
             event: if entry.is_health_check() {
                 HostEvent::Probe
@@ -55,6 +62,7 @@ impl<'a> HostEntry<'a> {
             port: fields.next()?.parse().ok()?,
             event: HostEvent::Handshake,
             host: fields.next()?,
+            route: if has_no_chain { "no chain" } else { "chain" },
             outcome,
             duration_us: None,
         })
@@ -66,6 +74,8 @@ impl<'a> HostEntry<'a> {
 pub(super) struct HostCounts {
     by_port: BTreeMap<(u32, HostEvent), HashMap<String, Counts>>,
     len: usize,
+    /// The reserved series in use, by port, outcome and route.
+    reserved: BTreeMap<(u32, Outcome, String), usize>,
 }
 
 impl HostCounts {
@@ -74,6 +84,14 @@ impl HostCounts {
         if let Some(counts) = hosts.get_mut(entry.host) {
             count_request(counts, entry.outcome, entry.duration_us);
         } else if self.len < MAX_SERIES {
+            if self.len >= SHARED_SERIES {
+                let key = (entry.port, entry.outcome, entry.route.to_owned());
+                let used = self.reserved.entry(key).or_default();
+                if *used == RESERVED_SERIES {
+                    return;
+                }
+                *used += 1;
+            }
             self.len += 1;
             let counts = hosts.entry(entry.host.to_owned()).or_default();
             count_request(counts, entry.outcome, entry.duration_us);
@@ -110,5 +128,18 @@ mod tests {
             let entry = HostEntry::of_connection(&line);
             assert_eq!(entry.map(|entry| entry.outcome), outcome, "{fields}");
         }
+    }
+
+    #[test]
+    fn unknown_names_leave_room_for_served_ones() {
+        let mut counts = HostCounts::default();
+        for index in 0..MAX_SERIES {
+            let line = format!("0\t-\tNR\t443\t{index}.test\n");
+            counts.count(&HostEntry::of_connection(&line).unwrap());
+        }
+        counts.count(&HostEntry::of_connection("0\tTLSv1.3\t-\t443\tshop.test\n").unwrap());
+        let all = counts.into_series();
+        assert_eq!(all.len(), SHARED_SERIES + RESERVED_SERIES + 1);
+        assert!(all.iter().any(|series| series.host == "shop.test"));
     }
 }
