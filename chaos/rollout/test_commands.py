@@ -122,7 +122,8 @@ def test_case_18_required_rollout_refuses_plain_writes(deployment, site):
         assert "--emergency" in refused(deployment, "undo", record["revision"])
 
         start = ["--owner=test", "--rollout", "-o=json"]
-        assert "--emergency" in refused(deployment, "apply", "-f", "-", *start, "--expect=failed", documents=[site.app("blue")])
+        for expected in ("failed", "noRoute=100%", "unhealthy=100%", "refused=99%"):
+            assert "--emergency" in refused(deployment, "apply", "-f", "-", *start, f"--expect={expected}", documents=[site.app("blue")])
         rollout = Rollout(deployment, json.loads(deployment.apply(site.app("blue"), flags=[*start, "--expect=slow"])))
         rollout.wait_for("Progressing", strategy=strategy)
         assert "--emergency" in refused(deployment, "rollout", "promote", rollout.name)

@@ -45,6 +45,8 @@ const MAX_ALARMS: usize = 6;
 const MAX_INCOMPLETE: u64 = 30;
 /// Time that a lost canary has to return.
 const MAX_ABSENCE: u64 = 120;
+/// Longest time on the candidate in which a second loss is a repeat.
+const MAX_LOSS_TRIAL: u64 = 3_600;
 
 /// The requests that one proxy has reported for a scope in one second.
 #[derive(Clone, Debug, Default)]
@@ -218,7 +220,9 @@ impl HealthGate {
             scope: scope.clone(),
             raised: 0.0,
             delay: REPORT_DELAY,
-            trial: (5 * self.elapsed).clamp(2 * MIN_QUIET, MAX_WINDOW),
+            // The candidate must outlast the time that it may have needed to stop the canary.
+            trial: (self.elapsed + MAX_WINDOW.min(4 * self.elapsed))
+                .clamp(2 * MIN_QUIET, MAX_LOSS_TRIAL),
             repeats: if is_repeat { REPEATS } else { 0 },
         };
         self.roll_back(alarm);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use torii_api_types::problem::Parameter;
-use torii_api_types::rollout::{EMERGENCY_HEADER, Signal};
+use torii_api_types::rollout::{EMERGENCY_HEADER, Expectation, Signal};
 use torii_api_types::status::has_status;
 use torii_auth::Principal;
 use torii_resource::gateway_api::CABundle;
@@ -120,24 +120,23 @@ impl<'a> Strategies<'a> {
     /// Checks that the caller may turn off the signals that a rollout expects.
     ///
     /// # Errors
-    /// Fails as [`Self::check_skip`] does, if `failed` is among them.
+    /// Fails as [`Self::check_skip`] does, if `failed` is among them, or a ceiling is above its default.
     pub(super) fn check_expected(
         &self,
         rollout: &Rollout,
         principal: &Principal,
     ) -> Result<(), Problem> {
-        let status = &rollout.status;
-        if status
-            .expected
-            .iter()
-            .any(|expected| expected.signal == Signal::Failed)
-        {
-            self.check_skip(
-                rollout,
-                principal,
-                "`--expect failed`",
-                "Apply the change without that signal",
-            )?;
+        for expected in &rollout.status.expected {
+            let default_percent = Expectation::from(expected.signal).ceiling_percent;
+            let alternative = if expected.signal == Signal::Failed {
+                "Apply the change without that signal".to_owned()
+            } else if expected.ceiling_percent > default_percent {
+                format!("Use a ceiling of at most {default_percent}%")
+            } else {
+                continue;
+            };
+            let action = format!("`--expect {expected}`");
+            self.check_skip(rollout, principal, &action, &alternative)?;
         }
         Ok(())
     }

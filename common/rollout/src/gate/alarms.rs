@@ -44,6 +44,12 @@ impl HealthGate {
                 && self.scopes.get(&last.scope).is_some_and(lacks_requests)
     }
 
+    /// Returns whether a signal has a ceiling that the requests `seen` do not clearly exceed.
+    fn is_expected(&self, signal: Signal, seen: Ratio) -> bool {
+        self.ceiling(signal)
+            .is_some_and(|ceiling| seen.share() <= with_margin(ceiling, seen.total))
+    }
+
     /// Returns a part whose requests fail on the candidate, but are too few for an alarm so far.
     pub(super) fn find_suspect(&self) -> Option<GateScope> {
         if self.elapsed >= MAX_WINDOW {
@@ -51,9 +57,11 @@ impl HealthGate {
         }
         let window = self.elapsed.saturating_sub(REPORT_DELAY);
         self.all_signals().find_map(|(scope, history, signal)| {
+            let seen = history.canary(signal, 0..window);
             let is_suspect = scope.part.is_some()
                 && history.stable(signal).share() < 0.5
-                && is_outage(signal, history.canary(signal, 0..window));
+                && is_outage(signal, seen)
+                && !self.is_expected(signal, seen);
             is_suspect.then(|| scope.clone())
         })
     }
@@ -74,11 +82,7 @@ impl HealthGate {
                     Some(_) => has_part_alarm(history, signal, *window, self.parts),
                     None => has_alarm(history, signal, *window, is_new),
                 };
-                is_raised
-                    && self.ceiling(signal).is_none_or(|ceiling| {
-                        let seen = history.canary(signal, 0..*window);
-                        seen.share() > with_margin(ceiling, seen.total)
-                    })
+                is_raised && !self.is_expected(signal, history.canary(signal, 0..*window))
             })?;
             let seen = history.canary(signal, 0..window);
             let mut alarm =

@@ -90,6 +90,24 @@ fn healthy_stage_passes_after_bake_time() {
 }
 
 #[test]
+fn candidate_that_stops_canary_late_in_long_stage_fails() {
+    let healthy = input(failing(0), Some(failing(0)));
+    let mut gate = HealthGate::new(5, &BTreeSet::new());
+    gate.start_stage(StageGoal {
+        bake_seconds: 600,
+        ..GOAL
+    });
+    for _ in 0..2 {
+        for _ in 0..400 {
+            gate.record(healthy.clone());
+        }
+        assert_eq!(gate.state(), State::Baking);
+        gate.record_loss(healthy.required.first().unwrap());
+    }
+    assert_eq!(gate.state(), State::Failed);
+}
+
+#[test]
 fn each_signal_fails_change_unless_it_is_expected() {
     for (signal, bad) in [
         (Signal::Failed, failing(5)),
@@ -341,4 +359,12 @@ fn drain_during_stage_is_no_alarm_and_no_evidence() {
     }
     gate.start_stage(StageGoal::default());
     assert_eq!(gate.state(), State::Skipped);
+}
+
+#[test]
+fn expected_signal_of_rare_part_does_not_hold_stage() {
+    let part = ScopePart::Hostname("shop.test".to_owned());
+    let traffic = with_rare_part(part, Outcome::Success, Outcome::Denied);
+    let (status, seconds) = run(&["refused"], 1, traffic);
+    assert_eq!((status.state, seconds), (State::Passed, 60));
 }

@@ -226,7 +226,84 @@ fn virtual_hosts(gateway: &ir::Gateway) -> BTreeMap<(u32, &str, &str), &ir::Virt
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use torii_index::{Index, ProxyId};
+    use torii_resource::format::universal;
+    use torii_resource::{Resource, Stamp};
+    use torii_translate::Translator;
+
     use super::*;
+
+    /// Returns a gateway with one route, whose rules each send a path to a service.
+    fn gateway(rules: &[(&str, &str)]) -> ir::Gateway {
+        let mut texts = Vec::new();
+        for (path, service) in rules {
+            texts.push(format!("{{matches: [{{path: {{match: EXACT, value: {path}}}}}], backends: [{{destination: {{kuma.io/service: {service}}}}}]}}"));
+        }
+        let route = format!(
+            "{{type: MeshGatewayRoute, name: shop, selectors: [{{match: {{kuma.io/service: gw}}}}], conf: {{http: {{rules: [{}]}}}}}}",
+            texts.join(", ")
+        );
+        let documents = [
+            "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}}",
+            "{type: MeshGateway, name: edge, selectors: [{match: {kuma.io/service: gw}}], conf: {listeners: [{port: 80, protocol: HTTP}]}}",
+            "{type: Dataplane, name: app, networking: {address: 127.0.1.1, inbound: [{port: 80, tags: {kuma.io/service: blue}}, {port: 81, tags: {kuma.io/service: green}}]}}",
+            route.as_str(),
+        ];
+        let mut index = Index::new("");
+        index.apply(documents.into_iter().map(|text| {
+            let parsed = universal::parse(text, "test").unwrap().remove(0).resource;
+            let resource = Resource {
+                key: parsed.key.clone(),
+                labels: parsed.labels,
+                spec: parsed.spec,
+                created: Stamp::default(),
+                modified: Stamp::default(),
+            };
+            (parsed.key, Some(Arc::new(resource)))
+        }));
+        let id = ProxyId {
+            mesh: "default".to_owned(),
+            name: "gw".to_owned(),
+        };
+        Translator::default()
+            .translate(&index.view(&id).unwrap().group)
+            .gateway
+    }
+
+    #[test]
+    fn rules_are_paired_by_match_and_then_by_position() {
+        let before = gateway(&[
+            ("/gone", "blue"),
+            ("/moved", "blue"),
+            ("/old", "blue"),
+            ("/same", "blue"),
+        ]);
+        let after = gateway(&[
+            ("/moved", "green"),
+            ("/added", "blue"),
+            ("/new", "blue"),
+            ("/same", "blue"),
+        ]);
+        let mut parts = ChangedParts::default();
+        parts.add([&before, &after]);
+        let paths = |rules: &BTreeMap<String, ScopePart>| {
+            [0, 1, 2, 3].map(|index| {
+                let name = format!("MeshGatewayRoute/default/shop/rule/{index}/match/0");
+                match rules.get(&name) {
+                    Some(ScopePart::Rule { path, .. }) => path.clone(),
+                    _ => String::new(),
+                }
+            })
+        };
+        assert_eq!(
+            paths(&parts.candidate_rules),
+            ["/moved", "/added", "/new", ""]
+        );
+        assert_eq!(paths(&parts.stable_rules), ["", "/moved", "/new", ""]);
+        assert_eq!(paths(&parts.removed_rules), ["/gone", "", "", ""]);
+    }
 
     #[test]
     fn host_counts_for_most_specific_name_if_that_changes() {
