@@ -56,8 +56,8 @@ make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary nam
   edge           a request with no policy, an address rule and a token, and a route change under a policy
                  (needs OLD; BIN_DIR=directory)
   failover       failed requests while a Service fails over or a zone is drained, the time to recover, and the cost of the policy
-  rollout        the times and rates of the health gate, the instructions that samples add to a request, and a plan among
-                 5,000 routes (needs root; BIN_DIR=directory)
+  rollout        the times and rates of the health gate, the instructions that samples add to a request, a plan among 5,000
+                 routes, and a catalog of bad and good changes (needs root; BIN_DIR=directory; CASE=regex runs only those changes)
   first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
@@ -186,9 +186,10 @@ bench-edge = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/edge/bench.py target/bench/edge.json
 bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/debug) chaos/failover/bench_failover.py target/bench/failover.json
-bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) mkdir -p target/tmp && \
+bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) $(if $(CASE),,mkdir -p target/tmp && \
 	$(CARGO) run -q --release -p torii-rollout --example gate_simulation > target/tmp/gate.json && \
-	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_rollout.py target/bench/rollout.json target/tmp/gate.json
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_rollout.py target/bench/rollout.json target/tmp/gate.json &&) \
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_catalog.py target/bench/rollout.json '$(CASE)'
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/first_run.py target/bench/first-run.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds

@@ -30,13 +30,14 @@ def wait(check):
 @functools.cache
 def backends():
     options = {"blue": {}, "green": {}, "flaky": {"statuses": [200] * 19 + [500]}, "slow": {"seconds": 0.2}, "slower": {"seconds": 2}}
+    options |= {"missing": {"statuses": [404]}, "hung": {"seconds": 3600}}
     return {name: Backend(name, port, **own) for port, (name, own) in enumerate(options.items(), 5101)}
 
 
 class RolloutDeployment(Deployment):
-    def __init__(self):
+    def __init__(self, **options):
         clear_directory()
-        super().__init__()
+        super().__init__(**options)
         self.add_services({name: ("http", backend.port) for name, backend in backends().items()})
         self.token = self.torii("generate", "user-token", "--name=operator", "--group=mesh-system:admin")
 

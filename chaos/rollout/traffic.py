@@ -22,6 +22,13 @@ def run(coroutine):
     return asyncio.run_coroutine_threadsafe(coroutine, LOOP).result()
 
 
+async def read_response(reader):
+    """Returns the status, head and body of an HTTP/1.1 response."""
+    head = await reader.readuntil(b"\r\n\r\n")
+    body = await reader.readexactly(int(re.search(rb"content-length: (\d+)", head)[1]))
+    return int(head[9:12]), head, body
+
+
 class Backend:
     """Answers with its name after `seconds`, and with each of `statuses` in turn."""
 
@@ -68,13 +75,11 @@ class Traffic:
         idle = self.idle[address]
         reader, writer = idle.pop() if idle else await asyncio.open_connection(address, 80)
         writer.write(f"GET {self.path} HTTP/1.1\r\nhost: {HOST}\r\n\r\n".encode())
-        head = await reader.readuntil(b"\r\n\r\n")
-        body = await reader.readexactly(int(re.search(rb"content-length: (\d+)", head)[1]))
+        status, head, body = await read_response(reader)
         if b"connection: close" in head:
             writer.close()
         else:
             idle.append((reader, writer))
-        status = int(head[9:12])
         return body.decode() if status == 200 else status
 
     async def close(self):
