@@ -34,15 +34,15 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Orders and renews a certificate with ACME's HTTP-01 challenge. The gateways
-          whose listeners use the Secret answer the challenge on their HTTP listeners, which
-          must be reachable on port 80.
+          Orders and renews a certificate with ACME. Without `dns01`, the gateways whose
+          listeners use the Secret answer the HTTP-01 challenge on their HTTP listeners,
+          which must be reachable on port 80.
         properties:
           spec:
             description: >-
-              Orders and renews a certificate with ACME's HTTP-01 challenge. The gateways
-              whose listeners use the Secret answer the challenge on their HTTP listeners, which
-              must be reachable on port 80.
+              Orders and renews a certificate with ACME. Without `dns01`, the gateways whose
+              listeners use the Secret answer the HTTP-01 challenge on their HTTP listeners,
+              which must be reachable on port 80.
             properties:
               acceptTerms:
                 description: Must be true, to accept the CA's terms of service. Required.
@@ -57,13 +57,97 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              contact:
+                description: >-
+                  The email address of the account at the CA, which the certificates of a
+                  namespace share.
+                type: string
               directory:
                 description: >-
                   The URL of the CA's directory, `letsencrypt` (the default) or
                   `letsencrypt-staging`.
                 type: string
+              dns01:
+                description: >-
+                  Proves the names with DNS records, for wildcards and for hosts that the CA
+                  cannot reach.
+                properties:
+                  propagationTimeout:
+                    description: >-
+                      How long to wait for all name servers of the zone to have a record, up to 10m.
+                      The CA is then asked anyway. Defaults to 1m.
+                    type: string
+                  resolver:
+                    description: >-
+                      The resolver that finds CNAMEs and name servers, as `HOST` or `HOST:PORT`.
+                      Defaults to the control plane's.
+                    type: string
+                  rfc2136:
+                    description: Sends dynamic updates to a DNS server.
+                    properties:
+                      algorithm:
+                        description: The algorithm of the key. Defaults to `hmac-sha256`.
+                        enum:
+                        - hmac-sha256
+                        - hmac-sha384
+                        - hmac-sha512
+                        type: string
+                      keyName:
+                        description: The name of the TSIG key. Required.
+                        type: string
+                      secretRef:
+                        description: >-
+                          The Secret with the key, in base64 as the server's configuration has it.
+                          Required.
+                        properties:
+                          key:
+                            description: Key of the entry. May be omitted if there is only one.
+                            type: string
+                          name:
+                            description: Name of the Secret or ConfigMap. Required.
+                            type: string
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      server:
+                        description: The zone's primary server, as `HOST` or `HOST:PORT`. Required.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  webhook:
+                    description: Asks a service of yours to change the records. Not for tenants.
+                    properties:
+                      caRef:
+                        description: >-
+                          A ConfigMap with the key `ca.crt` that verifies the service. Defaults to the
+                          system's CAs.
+                        properties:
+                          name:
+                            description: Its name. Required.
+                            type: string
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      secretRef:
+                        description: The Secret with the value of the Authorization header. Required.
+                        properties:
+                          key:
+                            description: Key of the entry. May be omitted if there is only one.
+                            type: string
+                          name:
+                            description: Name of the Secret or ConfigMap. Required.
+                            type: string
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      url:
+                        description: An https:// URL, or an http:// URL on loopback. Required.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               dnsNames:
-                description: The hostnames, without wildcards. Required.
+                description: >-
+                  The hostnames. A wildcard needs `dns01`. May be empty only with
+                  `routeHostnames`.
                 items:
                   type: string
                 type: array
@@ -86,12 +170,28 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              forRoutes:
+                description: >-
+                  Torii sets this on the certificates that it creates for `routeHostnames`. Each
+                  writes a Secret of its own, which the listeners that refer to `secretName` serve.
+                  Defaults to false.
+                type: boolean
+              maxHostnamesPerNamespace:
+                description: >-
+                  How many certificates `routeHostnames` orders for the routes of each other
+                  namespace. Defaults to 100.
+                type: integer
               mesh:
                 description: Writes a Kuma Secret in this mesh instead, for a MeshGateway.
                 type: string
               profile:
                 description: A profile that the CA offers, such as `shortlived`.
                 type: string
+              routeHostnames:
+                description: "Orders one more certificate for each hostname of a route that matches an entry: a name, `*.DOMAIN` or `*`. The route must be on an HTTPS listener in this namespace that refers to `secretName`."
+                items:
+                  type: string
+                type: array
               secretName:
                 description: >-
                   The TLS Secret to write, in the same namespace. A Secret that Torii did not
@@ -249,14 +349,336 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and
-          `none`.
+          Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic`,
+          `anyOf` and `none`.
         properties:
           spec:
             description: >-
-              Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and
-              `none`.
+              Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic`,
+              `anyOf` and `none`.
             properties:
+              anyOf:
+                description: >-
+                  Alternative methods, each at most once. A client in `sourceIPs` needs no
+                  credentials. For others, the first method whose token, key or password the request has
+                  decides, and otherwise the login.
+                items:
+                  description: One way to be admitted. Set exactly one field.
+                  properties:
+                    apiKey:
+                      description: Accepts an API key.
+                      properties:
+                        clientHeader:
+                          description: The header in which backends receive the client's name. Defaults to `x-client`.
+                          type: string
+                        from:
+                          description: >-
+                            Where a request has its key. Defaults to the header `x-api-key`. Backends do
+                            not receive it.
+                          items:
+                            description: The place of a token or API key in a request. Set exactly one field.
+                            properties:
+                              cookie:
+                                description: Name of a cookie.
+                                type: string
+                              header:
+                                description: Name of a header. Its value may start with `Bearer`.
+                                type: string
+                              query:
+                                description: >-
+                                  Name of a query parameter. The gateway removes it before it logs or forwards
+                                  the request.
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        secretRef:
+                          description: "A Secret with one entry per client: its name and its key. Required."
+                          properties:
+                            name:
+                              description: Its name. Required.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    basic:
+                      description: Accepts a user name and password.
+                      properties:
+                        realm:
+                          description: >-
+                            The name that browsers show when they ask for the password. Defaults to
+                            `Restricted`.
+                          type: string
+                        secretRef:
+                          description: The Secret with a file that `htpasswd -B` wrote. Required.
+                          properties:
+                            key:
+                              description: Key of the entry. May be omitted if there is only one.
+                              type: string
+                            name:
+                              description: Name of the Secret or ConfigMap. Required.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        userHeader:
+                          description: The header in which backends receive the user's name. Defaults to `x-user`.
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    jwt:
+                      description: Accepts a JSON Web Token.
+                      properties:
+                        claimToHeaders:
+                          description: Claims that backends receive as headers.
+                          items:
+                            description: A claim that backends receive as a header.
+                            properties:
+                              claim:
+                                description: >-
+                                  The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                                  Required.
+                                x-kubernetes-preserve-unknown-fields: true
+                              header:
+                                description: Name of the header. A client cannot set it. Required.
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        from:
+                          description: "Where a request has its token. The first that is present counts. Defaults to `Authorization: Bearer`."
+                          items:
+                            description: The place of a token or API key in a request. Set exactly one field.
+                            properties:
+                              cookie:
+                                description: Name of a cookie.
+                                type: string
+                              header:
+                                description: Name of a header. Its value may start with `Bearer`.
+                                type: string
+                              query:
+                                description: >-
+                                  Name of a query parameter. The gateway removes it before it logs or forwards
+                                  the request.
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        providers:
+                          description: A token must be valid for one of these, and have an expiry. Required.
+                          items:
+                            description: An issuer of tokens.
+                            properties:
+                              audiences:
+                                description: >-
+                                  The claim `aud` must have one of these. Without them, every audience is
+                                  accepted.
+                                items:
+                                  type: string
+                                type: array
+                              caRef:
+                                description: >-
+                                  A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults
+                                  to the system's CAs.
+                                properties:
+                                  name:
+                                    description: Its name. Required.
+                                    type: string
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              issuer:
+                                description: The claim `iss`, which must match exactly, including a trailing slash. Required.
+                                type: string
+                              jwks:
+                                description: >-
+                                  Where the keys are. By default, OpenID Connect discovery finds them from the
+                                  issuer's URL.
+                                properties:
+                                  backendRef:
+                                    description: >-
+                                      The Service or Host that gets the request for `url`, as in the `backendRefs` of
+                                      an HTTPRoute.
+                                    properties:
+                                      group:
+                                        description: Empty for a Service, `kuma.io` or `torii.io`.
+                                        type: string
+                                      kind:
+                                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                        type: string
+                                      name:
+                                        description: >-
+                                          Name of the Service, the DNS name or IP address of a Host, or the
+                                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                          `h2c://` for HTTP/2. Required.
+                                        type: string
+                                      namespace:
+                                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                        type: string
+                                      port:
+                                        description: The port of a Service or Host.
+                                        type: integer
+                                      weight:
+                                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                        type: integer
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  secretRef:
+                                    description: An entry of a Secret. It may also hold symmetric keys.
+                                    properties:
+                                      key:
+                                        description: Key of the entry. May be omitted if there is only one.
+                                        type: string
+                                      name:
+                                        description: Name of the Secret or ConfigMap. Required.
+                                        type: string
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  url:
+                                    description: >-
+                                      An `https://` URL, which each zone fetches every 30 s. With `backendRef`, it
+                                      may be `http://`.
+                                    type: string
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        removeToken:
+                          description: Whether to remove the token before the request is forwarded. Defaults to false.
+                          type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    oidc:
+                      description: Accepts a login at an OpenID Connect provider.
+                      properties:
+                        authorizationParameters:
+                          additionalProperties:
+                            type: string
+                          description: "Additional parameters of the authorization request, such as `prompt: consent`. At most 16."
+                          type: object
+                        backendProtocol:
+                          description: "What `backendRef` speaks: `HTTPS` (the default) or `HTTP`."
+                          enum:
+                          - HTTP
+                          - HTTPS
+                          type: string
+                        backendRef:
+                          description: >-
+                            The Service or Host that gets the requests for discovery, keys and tokens in
+                            place of the issuer's host, as in the `backendRefs` of an HTTPRoute. Browsers still
+                            use the provider's public URLs.
+                          properties:
+                            group:
+                              description: Empty for a Service, `kuma.io` or `torii.io`.
+                              type: string
+                            kind:
+                              description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                              type: string
+                            name:
+                              description: >-
+                                Name of the Service, the DNS name or IP address of a Host, or the
+                                `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                `h2c://` for HTTP/2. Required.
+                              type: string
+                            namespace:
+                              description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                              type: string
+                            port:
+                              description: The port of a Service or Host.
+                              type: integer
+                            weight:
+                              description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                              type: integer
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        caRef:
+                          description: >-
+                            A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the
+                            system's CAs.
+                          properties:
+                            name:
+                              description: Its name. Required.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        callbackPath:
+                          description: >-
+                            The path to which the provider sends the browser back. Defaults to
+                            `/oauth2/callback`.
+                          type: string
+                        claimToHeaders:
+                          description: Claims of the ID token that backends receive as headers.
+                          items:
+                            description: A claim that backends receive as a header.
+                            properties:
+                              claim:
+                                description: >-
+                                  The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                                  Required.
+                                x-kubernetes-preserve-unknown-fields: true
+                              header:
+                                description: Name of the header. A client cannot set it. Required.
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                        clientId:
+                          description: The client ID that the provider has for the gateway. Required.
+                          type: string
+                        clientSecretRef:
+                          description: The Secret with the client secret. Required.
+                          properties:
+                            key:
+                              description: Key of the entry. May be omitted if there is only one.
+                              type: string
+                            name:
+                              description: Name of the Secret or ConfigMap. Required.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        forwardAccessToken:
+                          description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
+                          type: boolean
+                        forwardIDToken:
+                          description: >-
+                            Whether backends and authorization services receive the ID token in
+                            `x-id-token`. Defaults to false.
+                          type: boolean
+                        issuer:
+                          description: >-
+                            The URL of the provider, from which its endpoints and keys are discovered.
+                            Required.
+                          type: string
+                        logoutPath:
+                          description: The path that ends the session. Defaults to `/oauth2/logout`.
+                          type: string
+                        postLogoutRedirectURL:
+                          description: >-
+                            Where the provider sends the browser after a logout. It must be registered
+                            there. By default, the provider shows its own page.
+                          type: string
+                        refresh:
+                          description: >-
+                            Whether to renew expired tokens with the refresh token. Defaults to true. Turn
+                            it off if the provider's refresh tokens can be used only once.
+                          type: boolean
+                        scopes:
+                          description: Scopes to request besides `openid`.
+                          items:
+                            type: string
+                          type: array
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    sourceIPs:
+                      description: >-
+                        Accepts the clients with these addresses or ranges. They have no identity and
+                        no claims.
+                      items:
+                        type: string
+                      type: array
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               apiKey:
                 description: Requires an API key.
                 properties:
@@ -268,16 +690,18 @@ spec:
                       Where a request has its key. Defaults to the header `x-api-key`. Backends do
                       not receive it.
                     items:
-                      description: The place of an API key in a request. Set exactly one field.
+                      description: The place of a token or API key in a request. Set exactly one field.
                       properties:
                         cookie:
                           description: Name of a cookie.
                           type: string
                         header:
-                          description: Name of a header.
+                          description: Name of a header. Its value may start with `Bearer`.
                           type: string
                         query:
-                          description: Name of a query parameter. Access logs may then contain the key.
+                          description: >-
+                            Name of a query parameter. The gateway removes it before it logs or forwards
+                            the request.
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -339,7 +763,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               jwt:
-                description: "Requires a JSON Web Token in the header `Authorization: Bearer`."
+                description: "Requires a JSON Web Token, by default in the header `Authorization: Bearer`."
                 properties:
                   claimToHeaders:
                     description: Claims that backends receive as headers.
@@ -347,12 +771,31 @@ spec:
                       description: A claim that backends receive as a header.
                       properties:
                         claim:
-                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
-                          items:
-                            type: string
-                          type: array
+                          description: >-
+                            The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                            Required.
+                          x-kubernetes-preserve-unknown-fields: true
                         header:
                           description: Name of the header. A client cannot set it. Required.
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  from:
+                    description: "Where a request has its token. The first that is present counts. Defaults to `Authorization: Bearer`."
+                    items:
+                      description: The place of a token or API key in a request. Set exactly one field.
+                      properties:
+                        cookie:
+                          description: Name of a cookie.
+                          type: string
+                        header:
+                          description: Name of a header. Its value may start with `Bearer`.
+                          type: string
+                        query:
+                          description: >-
+                            Name of a query parameter. The gateway removes it before it logs or forwards
+                            the request.
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -387,6 +830,34 @@ spec:
                             Where the keys are. By default, OpenID Connect discovery finds them from the
                             issuer's URL.
                           properties:
+                            backendRef:
+                              description: >-
+                                The Service or Host that gets the request for `url`, as in the `backendRefs` of
+                                an HTTPRoute.
+                              properties:
+                                group:
+                                  description: Empty for a Service, `kuma.io` or `torii.io`.
+                                  type: string
+                                kind:
+                                  description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                  type: string
+                                name:
+                                  description: >-
+                                    Name of the Service, the DNS name or IP address of a Host, or the
+                                    `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                    `h2c://` for HTTP/2. Required.
+                                  type: string
+                                namespace:
+                                  description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                  type: string
+                                port:
+                                  description: The port of a Service or Host.
+                                  type: integer
+                                weight:
+                                  description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                  type: integer
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             secretRef:
                               description: An entry of a Secret. It may also hold symmetric keys.
                               properties:
@@ -399,7 +870,9 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             url:
-                              description: An `https://` URL, which each zone fetches every 30 s.
+                              description: >-
+                                An `https://` URL, which each zone fetches every 30 s. With `backendRef`, it
+                                may be `http://`.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -418,6 +891,46 @@ spec:
               oidc:
                 description: Sends browsers to an OpenID Connect provider to log in.
                 properties:
+                  authorizationParameters:
+                    additionalProperties:
+                      type: string
+                    description: "Additional parameters of the authorization request, such as `prompt: consent`. At most 16."
+                    type: object
+                  backendProtocol:
+                    description: "What `backendRef` speaks: `HTTPS` (the default) or `HTTP`."
+                    enum:
+                    - HTTP
+                    - HTTPS
+                    type: string
+                  backendRef:
+                    description: >-
+                      The Service or Host that gets the requests for discovery, keys and tokens in
+                      place of the issuer's host, as in the `backendRefs` of an HTTPRoute. Browsers still
+                      use the provider's public URLs.
+                    properties:
+                      group:
+                        description: Empty for a Service, `kuma.io` or `torii.io`.
+                        type: string
+                      kind:
+                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        type: string
+                      name:
+                        description: >-
+                          Name of the Service, the DNS name or IP address of a Host, or the
+                          `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                          `h2c://` for HTTP/2. Required.
+                        type: string
+                      namespace:
+                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                        type: string
+                      port:
+                        description: The port of a Service or Host.
+                        type: integer
+                      weight:
+                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                        type: integer
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   caRef:
                     description: >-
                       A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the
@@ -439,10 +952,10 @@ spec:
                       description: A claim that backends receive as a header.
                       properties:
                         claim:
-                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
-                          items:
-                            type: string
-                          type: array
+                          description: >-
+                            The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                            Required.
+                          x-kubernetes-preserve-unknown-fields: true
                         header:
                           description: Name of the header. A client cannot set it. Required.
                           type: string
@@ -466,6 +979,11 @@ spec:
                   forwardAccessToken:
                     description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
                     type: boolean
+                  forwardIDToken:
+                    description: >-
+                      Whether backends and authorization services receive the ID token in
+                      `x-id-token`. Defaults to false.
+                    type: boolean
                   issuer:
                     description: >-
                       The URL of the provider, from which its endpoints and keys are discovered.
@@ -473,6 +991,11 @@ spec:
                     type: string
                   logoutPath:
                     description: The path that ends the session. Defaults to `/oauth2/logout`.
+                    type: string
+                  postLogoutRedirectURL:
+                    description: >-
+                      Where the provider sends the browser after a logout. It must be registered
+                      there. By default, the provider shows its own page.
                     type: string
                   refresh:
                     description: >-
@@ -698,15 +1221,16 @@ spec:
                           anyOf:
                             description: >-
                               The claim must be one of these strings, or a list that has one. `scope` counts
-                              as a list. `"true"` and `"false"` also match booleans. Required.
+                              as a list. `"true"` and `"false"` also match booleans, and `"42"` a number below
+                              2^53. Required.
                             items:
                               type: string
                             type: array
                           claim:
-                            description: The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
-                            items:
-                              type: string
-                            type: array
+                            description: >-
+                              The name or path of the claim, such as `groups` or `[realm_access, roles]`.
+                              Required.
+                            x-kubernetes-preserve-unknown-fields: true
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       type: array
@@ -1524,6 +2048,12 @@ spec:
                       The number of trusted proxies that append to `X-Forwarded-For`. Defaults to 1,
                       or to 0 with `proxyProtocol`.
                     type: integer
+                  header:
+                    description: >-
+                      The header in which they state the client's address, such as
+                      `CF-Connecting-IP`. They must overwrite it or append to it. Its last entry counts, without a port.
+                      Excludes `forwardedForHops`.
+                    type: string
                   proxyProtocol:
                     description: >-
                       Whether every connection to the port starts with the PROXY protocol. Others are
@@ -1818,8 +2348,8 @@ spec:
             properties:
               contentTypes:
                 description: >-
-                  The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML, SVG
-                  and plain text.
+                  The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML,
+                  plain text, WebAssembly, and the types that end in `+json` or `+xml`.
                 items:
                   type: string
                 type: array
@@ -14304,10 +14834,8 @@ spec:
                   description: One part of the key of a counter. Set exactly one field.
                   properties:
                     claim:
-                      description: The path of a string claim of the verified token.
-                      items:
-                        type: string
-                      type: array
+                      description: The name or path of a claim of the verified token, which may have any type.
+                      x-kubernetes-preserve-unknown-fields: true
                     client:
                       description: The client of the API key, or the user of basic authentication.
                       type: boolean
@@ -14920,8 +15448,8 @@ spec:
                 type: string
               sessionName:
                 description: >-
-                  The start of the cookie's name. A hash of the rule's backends follows. Defaults
-                  to `torii-session`.
+                  The start of the cookie's name. A hash of the backend follows. Defaults to
+                  `torii-session`.
                 type: string
               targetRefs:
                 description: >-
