@@ -67,6 +67,27 @@ def test_refused_connections_in_all_zones_withdraw_none(shop):
     wait_until(lambda: "does not fail the health endpoint" in str(shop.status()["hostnames"]))
 
 
+@pytest.mark.parametrize("fault", ["refused", "503"])
+def test_zone_that_is_cut_off_does_not_take_its_fault_for_shared(shop, fault):
+    shop.serve(shop.policy({"eu-1": ["eu-2"]}))
+    shop.wait_for_failover("eu-1", "eu-2")
+    pod = shop.pods["app", "eu-1"]
+    with shop.cut(shop.proxy("eu-1"), GATEWAYS["eu-2"], FAILOVER_PORT), Load(lambda: health("eu-1"), pause=0.1) as load:
+        try:
+            if fault == "refused":
+                shop.kill_pod("app", "eu-1")
+            else:
+                pod.fault = fault
+            shop.wait_for_table("unhealthy", "healthy", "healthy")
+            load.wait_for(503, count=50)
+        finally:
+            pod.fault = None
+        if fault == "refused":
+            shop.start_pod("app", "eu-1")
+        load.wait_for(200)
+    wait_until(lambda: "failed_active_hc" not in shop.admin("eu-1", "/clusters"))
+
+
 def test_hung_backend_is_red_although_its_clients_give_up_first(shop):
     shop.serve(shop.policy())
     pod = shop.pods["app", "eu-1"]

@@ -192,7 +192,7 @@ pub(crate) fn hostnames(
     found
 }
 
-/// Adds to the reason of each unhealthy hostname whose health endpoint passes. `withdraws` says which
+/// Adds to the reason of each unhealthy hostname whose health endpoint may pass. `withdraws` says which
 /// failures of endpoints count for that.
 fn note_passing_endpoints(
     reported: &mut [HostnameHealth],
@@ -204,7 +204,7 @@ fn note_passing_endpoints(
             && answered.state == HostnameState::Healthy.as_str()
         {
             health.reason.push_str(
-                "; this does not fail the health endpoint, because only requests fail or the other zones fail too",
+                "; this does not fail the health endpoint if only requests fail, or if the other zones are reachable and fail too",
             );
         }
     }

@@ -474,6 +474,8 @@ fn health_endpoint_checks_responses_only_while_another_zone_is_healthy() {
     let shared = BTreeMap::from([(CLUSTER.into(), FaultScope::AllZones)]);
     assert!(!zone.index.set_backend_faults(&shared).proxies.is_empty());
     let gateway = translator.translate(&view(&zone.index).group).gateway;
-    assert_eq!(gateway.clusters[probe.as_str()].probe(), None);
-    assert_eq!(gateway.endpoints_of(&probe).len(), 1);
+    assert!(gateway.clusters[probe.as_str()].probe().is_some());
+    let checked = gateway.endpoints_of(&probe);
+    assert_eq!(checked.len(), 2);
+    assert!(checked.iter().all(|endpoint| endpoint.port == 15_443));
 }

@@ -1,6 +1,6 @@
 //! Translates the health endpoints of a GlobalTrafficPolicy (decision 046).
 //!
-//! Envoy decides from a *probe cluster* for each required rule, which has only the local endpoints of the
+//! Envoy decides from a *probe cluster* for each required rule, which normally has the local endpoints of the
 //! rule's backends. The rule's own clusters would not do: they may have endpoints in other zones, and
 //! clients can provoke their ejections. It runs the check of the backends if it can (decision 057).
 
@@ -119,8 +119,9 @@ enum Check {
     Backend,
     /// Only connections, while no other zone is known to be better.
     Connection,
-    /// Nothing, while the other zones are known to be no better.
-    Nothing,
+    /// Connections to the failover ports, while the backends fail through those too. A zone that cannot
+    /// reach them has no evidence that its fault is shared.
+    FailoverPorts,
 }
 
 impl Check {
@@ -134,7 +135,7 @@ impl Check {
             .iter()
             .all(|name| faults.get(name) == Some(&FaultScope::AllZones))
         {
-            return Self::Nothing;
+            return Self::FailoverPorts;
         }
         let may_be_shared = rule.clusters.iter().any(|name| {
             faults.get(name) != Some(&FaultScope::ThisZone)
@@ -179,18 +180,13 @@ impl ProbeClusters {
                 let check = Check::of(rule, faults, clusters);
                 let current = (inputs, check);
                 if previous.remove(name).as_ref() != Some(&current) {
-                    let mut parts = if check == Check::Backend
+                    let parts = if check == Check::Backend
                         && let Some(parts) = with_backend_check(name, &current.0, zone)
                     {
                         parts
                     } else {
-                        with_connection_check(name, &current.0, zone)
+                        with_connection_check(name, &current.0, zone, check)
                     };
-                    if check == Check::Nothing
-                        && let Some(cluster) = &mut parts.cluster
-                    {
-                        cluster.health_check = None;
-                    }
                     clusters.set(name.clone(), parts);
                 }
                 current
@@ -269,7 +265,12 @@ fn with_backend_check(name: &str, inputs: &ProbeInputs, zone: &str) -> Option<Cl
     })
 }
 
-fn with_connection_check(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
+fn with_connection_check(
+    name: &str,
+    inputs: &ProbeInputs,
+    zone: &str,
+    check: Check,
+) -> ClusterParts {
     let (mut all, mut resolves_ipv6) = (Vec::new(), None);
     let mut all_use_system_resolver = true;
     for (cluster, endpoints) in inputs {
@@ -288,21 +289,29 @@ fn with_connection_check(name: &str, inputs: &ProbeInputs, zone: &str) -> Cluste
             None => {}
         }
     }
-    all.retain(|endpoint| endpoint.counts_for_health(zone));
+    // Without a ready endpoint, the zone withdraws whatever the others do.
+    if check == Check::FailoverPorts
+        && all.iter().any(|endpoint| endpoint.counts_for_health(zone))
+        && all.iter().any(|endpoint| endpoint.is_failover())
+    {
+        all.retain(|endpoint| endpoint.is_failover());
+    } else {
+        all.retain(|endpoint| endpoint.counts_for_health(zone));
+    }
     // A cluster that resolves names cannot have a Unix socket.
     if all.iter().any(|endpoint| endpoint.has_hostname()) {
         all.retain(|endpoint| !endpoint.is_unix_socket());
     }
     all.sort_unstable();
     all.dedup_by_key(|endpoint| (endpoint.host.clone(), endpoint.port));
-    let local = all.into_iter().map(|endpoint| ir::Endpoint {
+    let checked = all.into_iter().map(|endpoint| ir::Endpoint {
         weight: 1,
         tags: torii_resource::CompactMap::default(),
         ..endpoint.clone()
     });
-    let (upstream, endpoints) = match resolves_ipv6.filter(|_| local.len() > 0) {
-        Some(ipv6) => {
-            let external = local.map(|endpoint| ir::ExternalEndpoint {
+    let (upstream, endpoints) = match resolves_ipv6 {
+        Some(ipv6) if checked.len() > 0 => {
+            let external = checked.map(|endpoint| ir::ExternalEndpoint {
                 endpoint,
                 failover_order: 0,
                 tls: None,
@@ -316,13 +325,13 @@ fn with_connection_check(name: &str, inputs: &ProbeInputs, zone: &str) -> Cluste
             };
             (upstream, None)
         }
-        None => {
+        _ => {
             let upstream = Upstream::Mesh {
                 tls: None,
                 egress_host: None,
             };
             let endpoints = ir::Endpoints {
-                endpoints: local.collect(),
+                endpoints: checked.collect(),
                 ..ir::Endpoints::default()
             };
             (upstream, Some(endpoints))
