@@ -19,7 +19,7 @@ def deployment():
     clear_directory()
     # `public` stands for a CA in the host's trust store, and `ca` for one that a policy must name.
     public = Certificate.create("public")
-    deployment = Deployment(SSL_CERT_FILE=str(public.path), SSL_CERT_DIR="")
+    deployment = Deployment(SSL_CERT_FILE=str(public.path), SSL_CERT_DIR="", TORII_GLOBAL_TENANT_NETWORKS="127.0.0.0/24")
     deployment.ca, deployment.public = Certificate.create("ca"), Certificate.create("localhost", "localhost", ca=public)
     deployment.wildcard = Certificate.create("wildcard", "*.example.com", "localhost", ca=deployment.ca)
     deployment.servers = {port: services.Server(port) for name in ("app", "blue", "green") for port in SERVICES[name][1:]}

@@ -16,7 +16,7 @@ from chaos.edge.name_server import ADDRESS, CHALLENGE, DELEGATED, NameServer
 from chaos.harness.clients import HOST, open_socket
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import Process
-from chaos.local.resources import Site, ca_bundle, from_guide, policy, secret
+from chaos.local.resources import GATEWAY_API, Site, ca_bundle, from_guide, kubernetes, policy, secret
 
 DIRECTORY = "https://localhost:14000/dir"
 OTHER = "blog.example.com"
@@ -249,3 +249,86 @@ def test_new_domain_is_one_route(deployment, start_pebble):
     assert "no certificate on port 443 matches example.net" in " ".join((refused.stdout + refused.stderr).split())
     wait_until(lambda: OTHER not in states(deployment))
     assert "example.net" not in states(deployment)
+
+
+class Tenant:
+    """A user who may write routes, listeners and certificates in the namespace `team`, for shop.example.com."""
+
+    def __init__(self, deployment):
+        self.deployment = deployment
+        self.documents = []
+        types = ["HTTPRoute", "ListenerSet", "ACMECertificate", "TLSSecret", "OpaqueSecret"]
+        role = {"type": "AccessRole", "name": "team", "rules": [{"types": types, "access": ["READ", "CREATE", "UPDATE", "DELETE", "USE"]}]}
+        binding = {"subjects": [{"type": "User", "name": "team"}], "roles": ["team"], "scope": {"namespaces": ["team"], "hostnames": [HOST]}}
+        deployment.torii("apply", "-f", "-", documents=[role, {"type": "AccessRoleBinding", "name": "team", **binding}])
+        self.token = deployment.torii("generate", "user-token", "--name=team")
+
+    def try_apply(self, document):
+        document = {**document, "metadata": {**document["metadata"], "namespace": "team"}}
+        self.documents.append(document)
+        return self.deployment.run("apply", "-f", "-", f"--token={self.token}", documents=[document])
+
+    def apply(self, document):
+        result = self.try_apply(document)
+        assert result.returncode == 0, result.stdout + result.stderr
+
+    def wait_for_problem(self, text):
+        wait_until(lambda: text in " ".join(self.deployment.run("status", f"--token={self.token}").stdout.split()), 90)
+
+
+@pytest.fixture
+def tenant(deployment):
+    tenant = Tenant(deployment)
+    yield tenant
+    for kind, name in {(document["kind"], document["metadata"]["name"]) for document in tenant.documents}:
+        deployment.torii("delete", kind.replace("Secret", "OpaqueSecret"), name, "-n", "team", "--ignore-not-found")
+
+
+def test_tenant_orders_only_its_names_with_its_key(deployment, start_pebble, name_server, tenant):
+    site = Site(deployment, "HTTPRoute")
+    pebble = start_pebble(site.east, 90 * 86400, deployment.public, flags=("-dnsserver", f"{ADDRESS}:53"))
+    key, dns01 = dynamic_updates(name_server)
+    gateway = site.gateway({name: LISTENERS[name] for name in ("http", "blog")})
+    gateway["spec"]["allowedListeners"] = {"namespaces": {"from": "All"}}
+    site.serve(key, gateway=gateway)
+    listener = {"name": "shop", "protocol": "HTTPS", "port": 443, "hostname": HOST, "tls": {"certificateRefs": [{"name": "tls"}]}}
+    tenant.apply(kubernetes(GATEWAY_API, "ListenerSet", "shop", spec={"parentRef": {"name": "edge", "namespace": "shop"}, "listeners": [listener]}))
+
+    def certificate(names=(HOST,), dns01=dns01):
+        return policy("ACMECertificate", "tls", dnsNames=names, dns01=dns01, secretName="tls", directory=f"{DIRECTORY}?tenant", acceptTerms=True)
+
+    tenant.apply(certificate())
+    tenant.wait_for_problem("Secret team/tsig: not found")
+    tenant.apply(certificate(dns01={"webhook": {"url": "https://localhost", "secretRef": {"name": "tsig"}}}))
+    tenant.wait_for_problem("only an administrator")
+    # The key could prove the wildcard.
+    tenant.apply(certificate([HOST, "*.example.com"]))
+    tenant.apply(key)
+    tenant.wait_for_problem("does not serve *.example.com")
+    wait_until(lambda: "no Gateway confirms" in deployment.torii("get", "acmestatus", "tls", "-n", "team", "-o=json"), 90, interval=1)
+    assert "Added order" not in pebble.log.read_text()
+    tenant.apply(certificate(dns01={**dns01, "resolver": "127.0.1.1"}))
+    tenant.wait_for_problem("not a public address")
+    tenant.apply(certificate())
+    assert names_of(wait_until(lambda: served_certificate(site.east), 120)) == {HOST}
+
+
+def test_route_of_tenant_gets_certificate_but_not_its_key(deployment, start_pebble, name_server, tenant):
+    site = Site(deployment, "HTTPRoute")
+    start_pebble(site.east, 90 * 86400, deployment.public, flags=("-dnsserver", f"{ADDRESS}:53"))
+    key, dns01 = dynamic_updates(name_server)
+    template = policy("ACMECertificate", "teams", routeHostnames=["*"], dns01=dns01, secretName="teams", directory=f"{DIRECTORY}?teams", acceptTerms=True)
+    gateway = site.gateway(secrets={"https": "teams"})
+    gateway["spec"]["listeners"][1]["allowedRoutes"] = {"namespaces": {"from": "All"}}
+    site.serve(key, template, gateway=gateway, flags=())
+
+    def route(hostname):
+        document = site.route("app", hostnames=[hostname], redirect=True)
+        document["spec"]["parentRefs"][0]["namespace"] = "shop"
+        return document
+
+    assert "not allowed" in tenant.try_apply(route("example.com")).stderr
+    tenant.apply(route(HOST))
+    wait_until(lambda: HOST in states(deployment) and names_of(served_certificate(site.east)) == {HOST}, 120)
+    assert HOST in deployment.torii("get", "tlssecrets", "-n", "shop")
+    assert HOST not in deployment.run("get", "tlssecrets", "-n", "shop", f"--token={tenant.token}").stdout
