@@ -3,6 +3,7 @@
 import bcrypt
 
 from chaos.edge.test_authentication import CLIENT_SECRET, basic
+from chaos.edge.test_traffic import limit
 from chaos.harness.wait import wait_until
 from chaos.local.resources import ca_bundle, policy, secret
 
@@ -84,3 +85,15 @@ def test_token_needs_bearer_scheme(site, issuer):
     site.serve(site.route("app"), policy("AuthenticationPolicy", "api", site.on_route("app"), jwt=issuer.policy()))
     assert [site.status("/", issuer.bearer(scheme)) for scheme in ("Bearer", "BEARER", "Other", "Token")] == [200, 200, 401, 401]
     assert site.status("/") == 401
+
+
+def test_limit_needs_only_identity_of_one_method(site, issuer):
+    either = limit(site.on_route("app"), 1, key=[{"claim": "sub"}, {"client": True}])
+    only_tokens = limit(site.on_gateway(), 10_000, key=[{"claim": "sub"}])
+    authentication = policy("AuthenticationPolicy", "either", site.on_gateway(), anyOf=[KEYS, {"jwt": issuer.policy()}])
+    site.serve(site.route("app"), secret("keys", jo="a-key"), authentication, either, only_tokens)
+    for credential in (issuer.bearer(), {"x-api-key": "a-key"}):
+        assert site.status("/", credential) == 200
+        wait_until(lambda: site.status("/", credential) == 429)
+    wait_until(lambda: only_tokens["metadata"]["name"] in site.deployment.run("status").stdout)
+    assert either["metadata"]["name"] not in site.deployment.run("status").stdout

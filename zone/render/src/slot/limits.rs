@@ -85,7 +85,10 @@ fn rate_limit(policies: &HttpPolicies, is_by_identity: bool) -> Option<Any> {
         enable_x_ratelimit_headers: XRateLimitHeadersRfcVersion::DraftVersion03 as i32,
         enable_retry_after_header: true,
         disable_x_envoy_ratelimited_header: true,
-        rate_limits: limits.into_iter().map(|limit| descriptor(limit)).collect(),
+        rate_limits: limits
+            .into_iter()
+            .map(|limit| descriptor(limit, policies))
+            .collect(),
         ..RateLimit::default()
     };
     if !has_claim {
@@ -114,8 +117,26 @@ fn serialize_claims() -> SetFilterState {
     }
 }
 
+/// Returns how many parts of `key` a request must have. One method admits it, so it has either claims or
+/// one name of a client.
+fn expected_parts(key: &[LimitKey], policies: &HttpPolicies) -> usize {
+    let Some(check) = &policies.authentication else {
+        return key.len();
+    };
+    let mut has_client = false;
+    let mut others = 0;
+    for part in key {
+        match part {
+            LimitKey::Identity(name) if check.client_headers.contains(name) => has_client = true,
+            LimitKey::Claim(_) => {}
+            LimitKey::ClientAddress | LimitKey::Header(_) | LimitKey::Identity(_) => others += 1,
+        }
+    }
+    if has_client { others + 1 } else { key.len() }
+}
+
 /// A missing value only shortens the descriptor. Otherwise Envoy would not count the request.
-fn descriptor(limit: &SharedRateLimit) -> Descriptor {
+fn descriptor(limit: &SharedRateLimit, policies: &HttpPolicies) -> Descriptor {
     let settings = ActionSpecifier::GenericKey(GenericKey {
         descriptor_key: SharedRateLimit::DESCRIPTOR_KEY.to_owned(),
         descriptor_value: limit.descriptor(),
@@ -149,7 +170,7 @@ fn descriptor(limit: &SharedRateLimit) -> Descriptor {
         });
     let parts = ActionSpecifier::GenericKey(GenericKey {
         descriptor_key: SharedRateLimit::PARTS_KEY.to_owned(),
-        descriptor_value: limit.key.len().to_string(),
+        descriptor_value: expected_parts(&limit.key, policies).to_string(),
         ..GenericKey::default()
     });
     let actions = [settings, parts]
