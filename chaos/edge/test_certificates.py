@@ -251,6 +251,26 @@ def test_new_domain_is_one_route(deployment, start_pebble):
     assert "example.net" not in states(deployment)
 
 
+def test_route_keeps_certificate_until_wildcard_is_issued(deployment, start_pebble, name_server):
+    site = Site(deployment, "HTTPRoute")
+    start_pebble(site.east, 90 * 86400, deployment.public, flags=("-dnsserver", f"{ADDRESS}:53"))
+    key, dns01 = dynamic_updates(name_server)
+
+    def serve(names, *documents):
+        spec = {"dnsNames": names, "routeHostnames": ["*"], "dns01": dns01, "secretName": "moved", "directory": f"{DIRECTORY}?moved"}
+        certificate = policy("ACMECertificate", "moved", acceptTerms=True, **spec)
+        return site.try_serve(site.route("app"), certificate, *documents, gateway=site.gateway(secrets={"https": "moved"}))
+
+    assert serve([], key).returncode == 0
+    with Handshakes(site, HOST) as handshakes:
+        # The order fails without the key.
+        assert serve(["*.example.com"]).returncode == 3
+        assert HOST in states(deployment) and names_of(served_certificate(site.east)) == {HOST}
+        serve(["*.example.com"], key)
+        wait_until(lambda: names_of(served_certificate(site.east)) == {"*.example.com"})
+    assert handshakes.failures == []
+
+
 class Tenant:
     """A user who may write routes, listeners and certificates in the namespace `team`, for shop.example.com."""
 

@@ -3,19 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::Deserialize;
 use torii_reconcile::BlockedReason;
+use torii_resource::edge::ACMECertificate;
 use torii_resource::gateway_api::acceptance::selects_namespace;
 use torii_resource::gateway_api::{
     Gateway, KubernetesNamespace, Listener, ListenerSet, NamespaceSelection, NamespacedName,
-    ParentRef, SourceMeta,
+    ParentRef, SourceMeta, TLSSecret,
 };
 use torii_resource::wildcard::best_match;
 use torii_resource::{JsonKind as _, Mode, Resource};
 use torii_store::{ResourceChange, View};
 
+use super::job::FOR_ROUTES_LABEL;
 use super::reconciler::Certificates;
-use crate::context::{is_own, own_objects};
+use super::renewal::IssuedCertificate;
+use crate::context::{is_own, key_of, own_objects, read};
 
 const ROUTES: [&str; 2] = ["HTTPRoute", "GRPCRoute"];
 const GATEWAY: &str = Gateway::DESCRIPTOR.name;
@@ -38,9 +42,15 @@ impl Route {
     }
 }
 
-/// Returns whether a change to a route or namespace can change the result of [`certificates`].
+/// Returns whether a change to a route, namespace or Secret can change the result of [`certificates`].
 pub(super) fn depends_on(change: &ResourceChange) -> bool {
     let kind = change.key.kind.as_str();
+    if kind == TLSSecret::DESCRIPTOR.name {
+        return change
+            .after
+            .as_deref()
+            .is_some_and(|secret| secret.label(FOR_ROUTES_LABEL).is_none());
+    }
     kind == NAMESPACE
         || ROUTES.contains(&kind)
             && change.before.as_deref().map(Route::of) != change.after.as_deref().map(Route::of)
@@ -183,6 +193,24 @@ fn template_of(
         .find(|secret| templates.contains_key(secret))
 }
 
+/// Returns the names of the certificate in a Secret.
+fn stored_names(view: &View, secret: &NamespacedName) -> Vec<String> {
+    read::<TLSSecret>(view, secret, false)
+        .and_then(|spec| {
+            IssuedCertificate::parse(spec.certificate.as_bytes(), Timestamp::UNIX_EPOCH)
+        })
+        .map(|issued| issued.names.into_iter().collect())
+        .unwrap_or_default()
+}
+
+/// Returns whether a certificate with these names is valid for `hostname`.
+fn certifies(names: &[String], hostname: &str) -> bool {
+    let parent = hostname.split_once('.').map_or("", |(_, parent)| parent);
+    names
+        .iter()
+        .any(|name| name == hostname || name.strip_prefix("*.") == Some(parent))
+}
+
 /// Returns the certificates that the `routeHostnames` of `templates` ask for. Adds the hostnames above
 /// the limit of their namespace to `blocked`. Older routes come first.
 pub(super) fn certificates(
@@ -225,6 +253,13 @@ pub(super) fn certificates(
                 let name = NamespacedName::new(&parent.namespace, &spec.written_secret());
                 if found.contains_key(&name)
                     || best_match(hostname, rivals) != Some(hostname_of(listener))
+                {
+                    continue;
+                }
+                // A hostname that moves into `dnsNames` keeps its certificate until the new one is issued.
+                if certifies(&template.dns_names, hostname)
+                    && (view.get(&key_of::<ACMECertificate>(&name)).is_none()
+                        || certifies(&stored_names(view, &secret), hostname))
                 {
                     continue;
                 }

@@ -194,18 +194,13 @@ impl ACMECertificate {
     }
 
     /// Returns the certificate that `routeHostnames` orders for the normalized hostname of a route. There
-    /// is none for a wildcard, or for a name that `dnsNames` covers.
+    /// is none for a wildcard.
     pub fn for_route(&self, hostname: &str) -> Option<Self> {
-        let parent = hostname.split_once('.').map_or("", |(_, parent)| parent);
-        let is_listed = self
-            .dns_names
-            .iter()
-            .any(|name| name == hostname || name.strip_prefix("*.") == Some(parent));
         let is_allowed = self
             .route_hostnames
             .iter()
             .any(|allowed| covers(allowed, hostname));
-        (is_allowed && !is_listed && is_dns_name(hostname)).then(|| Self {
+        (is_allowed && is_dns_name(hostname)).then(|| Self {
             dns_names: vec![hostname.to_owned()],
             route_hostnames: Vec::new(),
             max_hostnames_per_namespace: None,
