@@ -306,7 +306,7 @@ def tenant(deployment):
 
 def test_tenant_orders_only_its_names_with_its_key(deployment, start_pebble, name_server, tenant):
     site = Site(deployment, "HTTPRoute")
-    pebble = start_pebble(site.east, 90 * 86400, deployment.public, flags=("-dnsserver", f"{ADDRESS}:53"))
+    pebble = start_pebble(site.east, 60, deployment.public, flags=("-dnsserver", f"{ADDRESS}:53"))
     key, dns01 = dynamic_updates(name_server)
     gateway = site.gateway({name: LISTENERS[name] for name in ("http", "blog")})
     gateway["spec"]["allowedListeners"] = {"namespaces": {"from": "All"}}
@@ -330,7 +330,16 @@ def test_tenant_orders_only_its_names_with_its_key(deployment, start_pebble, nam
     tenant.apply(certificate(dns01={**dns01, "resolver": "127.0.1.1"}))
     tenant.wait_for_problem("not a public address")
     tenant.apply(certificate())
-    assert names_of(wait_until(lambda: served_certificate(site.east), 120)) == {HOST}
+    first = wait_until(lambda: served_certificate(site.east), 120)
+    assert names_of(first) == {HOST}
+
+    # A renewal does not need the confirmation of every zone.
+    deployment.processes["west"].stop()
+    try:
+        wait_until(lambda: served_certificate(site.east) != first, 120, interval=1)
+    finally:
+        deployment.processes["west"].start()
+        deployment.wait_for_zone("west")
 
 
 def test_route_of_tenant_gets_certificate_but_not_its_key(deployment, start_pebble, name_server, tenant):

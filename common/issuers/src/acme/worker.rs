@@ -124,7 +124,7 @@ impl Worker {
             }
         }
         if self.dns.is_some() && self.tenant.is_some() {
-            self.wait_for_permission().await?;
+            self.wait_for_permission(current.as_ref()).await?;
         }
         let _permit = self.shared.orders.enter(&self.account_id).await;
         Box::pin(self.order(references, &thumbprint)).await
@@ -271,8 +271,18 @@ impl Worker {
 
     /// A tenant's DNS credential may reach further than its listeners, so a Gateway must confirm that it
     /// serves all names with the Secret. With HTTP-01, the gateways enforce this by not answering.
-    async fn wait_for_permission(&self) -> Result<(), Failure> {
+    async fn wait_for_permission(
+        &self,
+        current: Option<&IssuedCertificate>,
+    ) -> Result<(), Failure> {
         if self.wait_for_status(is_accepted).await {
+            return Ok(());
+        }
+        // One disconnected zone must not let the certificate expire in the others, which have had time to refuse.
+        let is_renewal =
+            current.is_some_and(|issued| issued.missing(&self.job.spec.dns_names).is_empty());
+        let status = (self.shared.certificate_status)(&self.job.name);
+        if is_renewal && status.is_some_and(|status| is_undecided(&status)) {
             return Ok(());
         }
         Err(Failure::of_field(
@@ -441,6 +451,15 @@ fn is_accepted(status: &ObjectStatus, generation: i64) -> bool {
             .parents
             .iter()
             .any(|parent| find(&parent.conditions, ACCEPTED).is_some_and(ApiCondition::holds))
+}
+
+/// Returns whether a Gateway lacks the answer of a zone, and none of its other zones refuses.
+fn is_undecided(status: &ObjectStatus) -> bool {
+    status
+        .parents
+        .iter()
+        .filter_map(|parent| find(&parent.conditions, ACCEPTED))
+        .any(|accepted| accepted.status == ApiConditionStatus::Unknown)
 }
 
 /// Returns whether every gateway of a certificate has the route of its challenges. Until a zone knows
