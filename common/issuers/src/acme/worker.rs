@@ -1,6 +1,7 @@
 //! The task of one certificate. It waits until an order is due, orders until it succeeds, and stores
 //! the result. The new Secret then starts the next task.
 
+mod conditions;
 mod order;
 
 use std::sync::Arc;
@@ -11,9 +12,7 @@ use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 use torii_resource::ResourceKey;
 use torii_resource::edge::{ACMEStatus, is_tenant};
-use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, ObjectStatus, PROGRAMMED, find,
-};
+use torii_resource::gateway_api::status::ObjectStatus;
 use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 use torii_runtime::clock;
 use torii_store::{Change, View};
@@ -26,6 +25,7 @@ use super::state::{self, StoredAccount};
 use crate::context::{key_of, put_object, read, remove};
 use crate::workers::GroupLimit;
 use crate::{IssuerContext, TenantNetworks};
+use conditions::{answers_challenges, is_accepted, is_undecided};
 
 const ACTOR: &str = "reconciler acme";
 /// How long an order waits for the gateways to have the route of its challenges.
@@ -441,78 +441,5 @@ async fn sleep_until(time: Timestamp) {
         && !remaining.is_zero()
     {
         sleep(remaining.min(MAX_SLEEP)).await;
-    }
-}
-
-/// Returns whether any Gateway has accepted this generation of a certificate.
-fn is_accepted(status: &ObjectStatus, generation: i64) -> bool {
-    status.observed_generation == generation
-        && status
-            .parents
-            .iter()
-            .any(|parent| find(&parent.conditions, ACCEPTED).is_some_and(ApiCondition::holds))
-}
-
-/// Returns whether a Gateway lacks the answer of a zone, and none of its other zones refuses.
-fn is_undecided(status: &ObjectStatus) -> bool {
-    status
-        .parents
-        .iter()
-        .filter_map(|parent| find(&parent.conditions, ACCEPTED))
-        .any(|accepted| accepted.status == ApiConditionStatus::Unknown)
-}
-
-/// Returns whether every gateway of a certificate has the route of its challenges. Until a zone knows
-/// the thumbprint, the certificate is not accepted, or still has the failure from before.
-fn answers_challenges(status: &ObjectStatus, generation: i64) -> bool {
-    let is_ready = |conditions: &[ApiCondition]| {
-        let holds = |r#type| find(conditions, r#type).is_some_and(ApiCondition::holds);
-        let has_failed = find(conditions, ISSUED)
-            .is_some_and(|issued| issued.status == ApiConditionStatus::False);
-        holds(ACCEPTED) && holds(PROGRAMMED) && !has_failed
-    };
-    status.observed_generation == generation
-        && !status.parents.is_empty()
-        && status
-            .parents
-            .iter()
-            .all(|parent| is_ready(&parent.conditions))
-}
-
-#[cfg(test)]
-mod tests {
-    use torii_resource::gateway_api::ParentRef;
-    use torii_resource::gateway_api::status::ParentStatus;
-
-    use super::*;
-
-    #[test]
-    fn order_waits_for_every_gateway() {
-        let answers = |generation, parents: &[&[(&str, bool)]]| {
-            let parents = parents.iter().map(|conditions| ParentStatus {
-                parent_ref: ParentRef::default(),
-                gateway: String::new(),
-                conditions: conditions
-                    .iter()
-                    .map(|(r#type, holds)| ApiCondition::new(r#type, *holds, "", ""))
-                    .collect(),
-            });
-            let status = ObjectStatus {
-                observed_generation: generation,
-                parents: parents.collect(),
-                ..ObjectStatus::default()
-            };
-            answers_challenges(&status, 2)
-        };
-        let ready: &[_] = &[(ACCEPTED, true), (PROGRAMMED, true)];
-        assert!(answers(2, &[ready, ready]));
-        assert!(!answers(1, &[ready]));
-        assert!(!answers(2, &[]));
-        assert!(!answers(2, &[ready, &[(ACCEPTED, true)]]));
-        assert!(!answers(2, &[&[(ACCEPTED, false), (PROGRAMMED, true)]]));
-        assert!(!answers(
-            2,
-            &[&[(ACCEPTED, true), (PROGRAMMED, true), (ISSUED, false)]]
-        ));
     }
 }
