@@ -16,7 +16,7 @@ impl SignalEvidence {
             Signal::Redirects => "Check the route's redirects and logins",
             Signal::Slow => "Check the latency of the route's backends, and its retries",
             Signal::Silent => {
-                "`torii plan` shows whether a listener or a health endpoint turns clients away"
+                "Check whether a backend hangs. `torii plan` shows whether a listener or a health endpoint turns clients away"
             }
             Signal::Handshakes => {
                 "Check the listener's TLS settings, and that clients trust its certificate"
@@ -39,7 +39,7 @@ impl fmt::Display for SignalEvidence {
             Signal::ClientErrors => "requests got a client error from the backend",
             Signal::Redirects => "requests were redirected",
             Signal::Slow => "requests were slow, or their clients gave up",
-            Signal::Silent => "expected requests did not arrive",
+            Signal::Silent => "expected requests did not arrive, or got no answer",
             Signal::Handshakes => "connections failed in the TLS handshake",
             Signal::Unhealthy => {
                 "health checks failed, which makes load balancers send clients away"
