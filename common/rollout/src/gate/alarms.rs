@@ -60,7 +60,7 @@ impl HealthGate {
             let seen = history.canary(signal, 0..window);
             let is_suspect = scope.part.is_some()
                 && history.stable(signal).share() < 0.5
-                && is_outage(signal, seen)
+                && is_outage(history, signal, seen)
                 && !self.is_expected(signal, seen);
             is_suspect.then(|| scope.clone())
         })

@@ -61,7 +61,7 @@ pub(super) fn has_part_alarm(
             && log_likelihood_ratio(canary, reference) > limit
     };
     let mut stable = history.stable(signal);
-    if stable.count == 0.0 && (signal == Signal::Failed || is_outage(signal, canary)) {
+    if stable.count == 0.0 && (signal == Signal::Failed || is_outage(history, signal, canary)) {
         stable.total = stable.total.max(ASSUMED_REQUESTS);
     }
     let control = history.control(signal, 0..window);
@@ -69,8 +69,14 @@ pub(super) fn has_part_alarm(
 }
 
 /// Returns whether nearly all requests have a signal that no working route has for all of them.
-pub(super) fn is_outage(signal: Signal, ratio: Ratio) -> bool {
-    !matches!(signal, Signal::Redirects | Signal::Slow) && ratio.share() > 0.9
+pub(super) fn is_outage(history: &ScopeHistory, signal: Signal, ratio: Ratio) -> bool {
+    let is_failure = match signal {
+        Signal::Redirects => false,
+        // A request that hangs until its client gives up has no other signal.
+        Signal::Slow => history.successes == 0,
+        _ => true,
+    };
+    is_failure && ratio.share() > 0.9
 }
 
 /// Compares a share for each sample with one share for both.

@@ -321,6 +321,7 @@ fn rare_part_fails_change_only_if_it_worked_before() {
             Outcome::ClientError,
             Signal::ClientErrors,
         ),
+        (ScopePart::Hostname(name()), Outcome::Canceled, Signal::Slow),
         (
             ScopePart::Handshakes(name()),
             Outcome::Failed,
