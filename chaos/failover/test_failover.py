@@ -114,6 +114,8 @@ def test_client_that_provokes_errors_withdraws_no_zone(shop):
 def test_lost_pod_fails_over_without_control_planes(shop):
     shop.serve(shop.policy({"eu-1": ["eu-2"]}))
     shop.wait_for_failover("eu-1", "eu-2")
+    # A new endpoint is used only after its first check.
+    wait_until(lambda: f"app_shop_svc_80::{GATEWAYS['eu-2']}:{FAILOVER_PORT}::health_flags::healthy" in shop.admin("eu-1", "/clusters"))
     shop.kill(*(shop.processes[name] for name in ("global-1", "eu-1", "eu-2")))
     shop.kill_pod("app", "eu-1")
     assert {responder(get("eu-1", method="POST", body=b"order")) for _ in range(20)} == {"eu-2"}

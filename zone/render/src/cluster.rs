@@ -208,6 +208,9 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
     };
     if cluster.can_fail_over() {
         message.upstream_connection_options = Some(failover_keepalive());
+        // By default, Envoy's workers learn of a change in health up to 1 s late.
+        let balancing = message.common_lb_config.get_or_insert_default();
+        balancing.update_merge_window = wire::millis(0);
     }
     circuit_breaker::apply(&cluster.circuit_breaker, &mut message);
     if cluster.weighs_localities {
