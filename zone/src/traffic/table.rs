@@ -273,6 +273,7 @@ mod tests {
         let report = ProxyTrafficReport {
             node: Vec::new(),
             overloaded: false,
+            has_unknown_key: false,
             hosts: Vec::new(),
             series,
             age_ms,
