@@ -18650,9 +18650,9 @@ paths:
           type: string
       - name: expect
         in: query
-        description: >-
-          The signals that the change is meant to raise, separated by commas. The health
-          gate ignores them.
+        description: |-
+          The signals that the change is meant to raise, separated by commas. Each can have a ceiling, as in
+          `refused=20%`.
         required: false
         schema:
           type: string

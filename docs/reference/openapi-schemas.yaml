@@ -445,6 +445,30 @@ components:
         reason:
           type: string
           description: Why the candidate was or was not selected.
+    ClientEffect:
+      type: object
+      description: What a change does to all clients of a hostname, a route or a port.
+      properties:
+        zone:
+          type: string
+          description: Name of the zone.
+          default: ""
+        message:
+          type: string
+          description: What the clients would see, the cause and the fix.
+          default: ""
+        breaking:
+          type: boolean
+          description: Whether something that works now would fail.
+          default: false
+        resources:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: >-
+            The zone's keys of the resources that a user must be allowed to read to see the
+            message.
+          default: []
     ClusterMember:
       type: object
       description: A node's name and address.
@@ -838,6 +862,37 @@ components:
           items:
             type: string
           description: Additional notes, such as omitted resources and headers that Envoy sets itself.
+    FailoverErrors:
+      type: object
+      description: Requests of one route that reached no backend, although another zone offers one.
+      required:
+      - gateway
+      - target
+      - requests
+      - failed
+      - seconds
+      properties:
+        gateway:
+          $ref: "#/components/schemas/ResourceKey"
+          description: The Gateway of the route.
+        target:
+          type: string
+          description: The other zone.
+        requests:
+          type: integer
+          format: int64
+          description: The requests since the first error.
+          minimum: 0
+        failed:
+          type: integer
+          format: int64
+          description: Those that failed.
+          minimum: 0
+        seconds:
+          type: integer
+          format: int64
+          description: The time from the first error to the latest.
+          minimum: 0
     Forwarded:
       type: object
       description: A request that is forwarded to a backend.
@@ -899,8 +954,13 @@ components:
           - integer
           - "null"
           format: int32
-          description: A port. Absent for the changed routes.
+          description: A port. Absent for routes and replicas.
           minimum: 0
+        part:
+          oneOf:
+          - $ref: "#/components/schemas/ScopePart"
+            description: Absent for a whole port, and for all changed routes together.
+          - type: "null"
     GatewayAddress:
       type: object
       description: An address of a Gateway.
@@ -2441,6 +2501,25 @@ components:
           items:
             $ref: "#/components/schemas/ApiCondition"
           description: Its conditions.
+    PartMention:
+      type: object
+      description: Says that a text names a part of a gateway.
+      required:
+      - zone
+      - part
+      properties:
+        entry:
+          type:
+          - integer
+          - "null"
+          description: The index of the text in `unknown` or `unverified`. Absent for `message`.
+          minimum: 0
+        zone:
+          type: string
+          description: The zone that has the part.
+        part:
+          $ref: "#/components/schemas/ScopePart"
+          description: The part.
     Plan:
       type: object
       description: What a change would do. Nothing has been written.
@@ -2481,6 +2560,14 @@ components:
           items:
             $ref: "#/components/schemas/ReportedProblem"
           description: The errors and warnings that the change adds.
+          default: []
+        clients:
+          type: array
+          items:
+            $ref: "#/components/schemas/ClientEffect"
+          description: >-
+            What follows for clients and load balancers from the configuration alone,
+            without samples.
           default: []
         replay:
           oneOf:
@@ -4347,10 +4434,9 @@ components:
         expected:
           type: array
           items:
-            $ref: "#/components/schemas/Signal"
-          description: The signals that the health gate ignores.
+            type: string
+          description: The signals that the change is meant to raise, as `SIGNAL` or `SIGNAL=CEILING%`.
           default: []
-          uniqueItems: true
         resources:
           type: array
           items:
@@ -4362,6 +4448,14 @@ components:
           items:
             type: string
           description: What the stages so far have not verified.
+          default: []
+        mentions:
+          type: array
+          items:
+            $ref: "#/components/schemas/PartMention"
+          description: >-
+            The rules and hostnames in `message` and `unverified`. Hidden from a user with
+            limited access.
           default: []
         revision:
           oneOf:
@@ -4385,6 +4479,7 @@ components:
       - RolledBack
       - Passed
       - Unaffected
+      - Skipped
       - InsufficientTraffic
       - Inconclusive
       - Failed
@@ -4440,6 +4535,14 @@ components:
             type: string
           description: What the zone cannot verify, such as a proxy without counters.
           default: []
+        mentions:
+          type: array
+          items:
+            $ref: "#/components/schemas/PartMention"
+          description: >-
+            The rules and hostnames in `message` and `unknown`. Hidden from a user with
+            limited access.
+          default: []
         bakedSeconds:
           type: integer
           format: int64
@@ -4488,6 +4591,20 @@ components:
           type: boolean
           description: Whether another rollout waits for this one in the zone.
           default: false
+        canaryGateways:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: The gateways of the `canaries`. Hidden from a user with limited access.
+          default: []
+        failoverErrors:
+          type: array
+          items:
+            $ref: "#/components/schemas/FailoverErrors"
+          description: >-
+            New errors on routes that can fail over to a zone of the rollout. Hidden from a
+            user with limited access.
+          default: []
     RootDocument:
       type: object
       description: |-
@@ -4627,6 +4744,68 @@ components:
           format: int32
           description: The status, if the gateway responds itself.
           minimum: 0
+    ScopePart:
+      oneOf:
+      - type: object
+        description: The requests of one rule of a route.
+        required:
+        - rule
+        properties:
+          rule:
+            type: object
+            description: The requests of one rule of a route.
+            required:
+            - route
+            - rule
+            - path
+            properties:
+              route:
+                $ref: "#/components/schemas/ResourceKey"
+                description: The route.
+              rule:
+                type: integer
+                description: The index of the rule in the candidate, from 0.
+                minimum: 0
+              path:
+                type: string
+                description: The path of one of its matches.
+      - type: object
+        description: The requests for a hostname, which can be a wildcard.
+        required:
+        - hostname
+        properties:
+          hostname:
+            type: string
+            description: The requests for a hostname, which can be a wildcard.
+      - type: object
+        description: The TLS connections for the hostname of a listener.
+        required:
+        - handshakes
+        properties:
+          handshakes:
+            type: string
+            description: The TLS connections for the hostname of a listener.
+      - type: object
+        description: The probes of a hostname's health endpoint.
+        required:
+        - healthEndpoint
+        properties:
+          healthEndpoint:
+            type: string
+            description: The probes of a hostname's health endpoint.
+      - type: object
+        description: The proxy `MESH/NAME`.
+        required:
+        - replica
+        properties:
+          replica:
+            type: string
+            description: The proxy `MESH/NAME`.
+      - type: string
+        description: Stands for a part that the caller may not read.
+        enum:
+        - hidden
+      description: A part of a gateway that is judged by itself.
     ServedReason:
       type: string
       description: >-
@@ -4710,14 +4889,18 @@ components:
       minimum: 0
     Signal:
       type: string
-      description: A share of requests that the health gate watches.
+      description: A sign of a bad change. All but `lost` are shares of requests.
       enum:
       - failed
       - refused
+      - noRoute
       - clientErrors
       - redirects
       - slow
       - silent
+      - handshakes
+      - unhealthy
+      - lost
     SignalEvidence:
       type: object
       description: One signal of one scope in a window of time.
@@ -4756,6 +4939,11 @@ components:
         baseline:
           $ref: "#/components/schemas/Share"
           description: The share before the zone served the candidate.
+        ceiling:
+          oneOf:
+          - $ref: "#/components/schemas/Share"
+            description: The highest share that is allowed, if the signal is expected.
+          - type: "null"
     StartedRollout:
       type: object
       description: Response of `POST /torii/rollouts`.
@@ -5631,7 +5819,32 @@ components:
               - "null"
               items:
                 type: string
-              description: The hostnames, without wildcards. Required.
+              description: >-
+                The hostnames. A wildcard needs `dns01`. May be empty only with
+                `routeHostnames`.
+            routeHostnames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: "Orders one more certificate for each hostname of a route that matches an entry: a name, `*.DOMAIN` or `*`. The route must be on an HTTPS listener in this namespace that refers to `secretName`."
+            maxHostnamesPerNamespace:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: >-
+                How many certificates `routeHostnames` orders for the routes of each other
+                namespace. Defaults to 100.
+            forRoutes:
+              type:
+              - boolean
+              - "null"
+              description: >-
+                Torii sets this on the certificates that it creates for `routeHostnames`. Each
+                writes a Secret of its own, which the listeners that refer to `secretName` serve.
+                Defaults to false.
             secretName:
               type:
               - string
@@ -5656,6 +5869,120 @@ components:
               - boolean
               - "null"
               description: Must be true, to accept the CA's terms of service. Required.
+            contact:
+              type:
+              - string
+              - "null"
+              description: >-
+                The email address of the account at the CA, which the certificates of a
+                namespace share.
+            dns01:
+              type:
+              - object
+              - "null"
+              properties:
+                rfc2136:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    server:
+                      type:
+                      - string
+                      - "null"
+                      description: The zone's primary server, as `HOST` or `HOST:PORT`. Required.
+                    keyName:
+                      type:
+                      - string
+                      - "null"
+                      description: The name of the TSIG key. Required.
+                    algorithm:
+                      type:
+                      - string
+                      - "null"
+                      enum:
+                      - hmac-sha256
+                      - hmac-sha384
+                      - hmac-sha512
+                      - null
+                      description: The algorithm of the key. Defaults to `hmac-sha256`.
+                    secretRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Secret or ConfigMap. Required.
+                        key:
+                          type:
+                          - string
+                          - "null"
+                          description: Key of the entry. May be omitted if there is only one.
+                      description: >-
+                        The Secret with the key, in base64 as the server's configuration has it.
+                        Required.
+                  description: Sends dynamic updates to a DNS server.
+                webhook:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    url:
+                      type:
+                      - string
+                      - "null"
+                      description: An https:// URL, or an http:// URL on loopback. Required.
+                    secretRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Secret or ConfigMap. Required.
+                        key:
+                          type:
+                          - string
+                          - "null"
+                          description: Key of the entry. May be omitted if there is only one.
+                      description: The Secret with the value of the Authorization header. Required.
+                    caRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Its name. Required.
+                      description: >-
+                        A ConfigMap with the key `ca.crt` that verifies the service. Defaults to the
+                        system's CAs.
+                  description: Asks a service of yours to change the records. Not for tenants.
+                resolver:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    The resolver that finds CNAMEs and name servers, as `HOST` or `HOST:PORT`.
+                    Defaults to the control plane's.
+                propagationTimeout:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    How long to wait for all name servers of the zone to have a record, up to 10m.
+                    The CA is then asked anyway. Defaults to 1m.
+              description: >-
+                Proves the names with DNS records, for wildcards and for hosts that the CA
+                cannot reach.
             profile:
               type:
               - string
@@ -5702,9 +6029,9 @@ components:
                 A ConfigMap with the key `ca.crt` that verifies the CA's server. Defaults to
                 the system's CAs.
           description: >-
-            Orders and renews a certificate with ACME's HTTP-01 challenge. The gateways
-            whose listeners use the Secret answer the challenge on their HTTP listeners, which
-            must be reachable on port 80.
+            Orders and renews a certificate with ACME. Without `dns01`, the gateways whose
+            listeners use the Secret answer the HTTP-01 challenge on their HTTP listeners,
+            which must be reachable on port 80.
       additionalProperties: false
       required:
       - type
@@ -5799,6 +6126,26 @@ components:
               - string
               - "null"
               description: Why the last attempt failed. It is repeated until it succeeds.
+            failures:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: How many attempts in a row have failed, which decides the delay until the next.
+            missingNames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: The entries of `dnsNames` that the certificate in the Secret lacks.
+            expiresSoon:
+              type:
+              - boolean
+              - "null"
+              description: >-
+                Whether the certificate in the Secret had at most a fifth of its lifetime left
+                at the last attempt.
           description: >-
             The state of the ACMECertificate with the same name. The control plane that has
             it writes this.
@@ -6509,7 +6856,52 @@ components:
                             type:
                             - string
                             - "null"
-                            description: An `https://` URL, which each zone fetches every 30 s.
+                            description: >-
+                              An `https://` URL, which each zone fetches every 30 s. With `backendRef`, it
+                              may be `http://`.
+                          backendRef:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              group:
+                                type:
+                                - string
+                                - "null"
+                                description: Empty for a Service, `kuma.io` or `torii.io`.
+                              kind:
+                                type:
+                                - string
+                                - "null"
+                                description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: >-
+                                  Name of the Service, the DNS name or IP address of a Host, or the
+                                  `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                  `h2c://` for HTTP/2. Required.
+                              namespace:
+                                type:
+                                - string
+                                - "null"
+                                description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                              port:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: The port of a Service or Host.
+                              weight:
+                                type:
+                                - integer
+                                - "null"
+                                minimum: 0
+                                description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                            description: >-
+                              The Service or Host that gets the request for `url`, as in the `backendRefs` of
+                              an HTTPRoute.
                           secretRef:
                             type:
                             - object
@@ -6544,6 +6936,32 @@ components:
                           to the system's CAs.
                     description: An issuer of tokens.
                   description: A token must be valid for one of these, and have an expiry. Required.
+                from:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      header:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of a header. Its value may start with `Bearer`.
+                      query:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          Name of a query parameter. The gateway removes it before it logs or forwards
+                          the request.
+                      cookie:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of a cookie.
+                    description: The place of a token or API key in a request. Set exactly one field.
+                  description: "Where a request has its token. The first that is present counts. Defaults to `Authorization: Bearer`."
                 claimToHeaders:
                   type:
                   - array
@@ -6552,12 +6970,9 @@ components:
                     type: object
                     properties:
                       claim:
-                        type:
-                        - array
-                        - "null"
-                        items:
-                          type: string
-                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
+                        description: >-
+                          The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                          Required.
                       header:
                         type:
                         - string
@@ -6570,7 +6985,7 @@ components:
                   - boolean
                   - "null"
                   description: Whether to remove the token before the request is forwarded. Defaults to false.
-              description: "Requires a JSON Web Token in the header `Authorization: Bearer`."
+              description: "Requires a JSON Web Token, by default in the header `Authorization: Bearer`."
             oidc:
               type:
               - object
@@ -6583,6 +6998,59 @@ components:
                   description: >-
                     The URL of the provider, from which its endpoints and keys are discovered.
                     Required.
+                backendRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    group:
+                      type:
+                      - string
+                      - "null"
+                      description: Empty for a Service, `kuma.io` or `torii.io`.
+                    kind:
+                      type:
+                      - string
+                      - "null"
+                      description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: >-
+                        Name of the Service, the DNS name or IP address of a Host, or the
+                        `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                        `h2c://` for HTTP/2. Required.
+                    namespace:
+                      type:
+                      - string
+                      - "null"
+                      description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                    port:
+                      type:
+                      - integer
+                      - "null"
+                      minimum: 0
+                      description: The port of a Service or Host.
+                    weight:
+                      type:
+                      - integer
+                      - "null"
+                      minimum: 0
+                      description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                  description: >-
+                    The Service or Host that gets the requests for discovery, keys and tokens in
+                    place of the issuer's host, as in the `backendRefs` of an HTTPRoute. Browsers still
+                    use the provider's public URLs.
+                backendProtocol:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - HTTP
+                  - HTTPS
+                  - null
+                  description: "What `backendRef` speaks: `HTTPS` (the default) or `HTTP`."
                 clientId:
                   type:
                   - string
@@ -6635,6 +7103,27 @@ components:
                   - boolean
                   - "null"
                   description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
+                forwardIDToken:
+                  type:
+                  - boolean
+                  - "null"
+                  description: >-
+                    Whether backends and authorization services receive the ID token in
+                    `x-id-token`. Defaults to false.
+                postLogoutRedirectURL:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    Where the provider sends the browser after a logout. It must be registered
+                    there. By default, the provider shows its own page.
+                authorizationParameters:
+                  type:
+                  - object
+                  - "null"
+                  additionalProperties:
+                    type: string
+                  description: "Additional parameters of the authorization request, such as `prompt: consent`. At most 16."
                 claimToHeaders:
                   type:
                   - array
@@ -6643,12 +7132,9 @@ components:
                     type: object
                     properties:
                       claim:
-                        type:
-                        - array
-                        - "null"
-                        items:
-                          type: string
-                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
+                        description: >-
+                          The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                          Required.
                       header:
                         type:
                         - string
@@ -6697,18 +7183,20 @@ components:
                         type:
                         - string
                         - "null"
-                        description: Name of a header.
+                        description: Name of a header. Its value may start with `Bearer`.
                       query:
                         type:
                         - string
                         - "null"
-                        description: Name of a query parameter. Access logs may then contain the key.
+                        description: >-
+                          Name of a query parameter. The gateway removes it before it logs or forwards
+                          the request.
                       cookie:
                         type:
                         - string
                         - "null"
                         description: Name of a cookie.
-                    description: The place of an API key in a request. Set exactly one field.
+                    description: The place of a token or API key in a request. Set exactly one field.
                   description: >-
                     Where a request has its key. Defaults to the header `x-api-key`. Backends do
                     not receive it.
@@ -6752,6 +7240,446 @@ components:
                   - "null"
                   description: The header in which backends receive the user's name. Defaults to `x-user`.
               description: Requires a user name and password.
+            anyOf:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  jwt:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      providers:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            issuer:
+                              type:
+                              - string
+                              - "null"
+                              description: The claim `iss`, which must match exactly, including a trailing slash. Required.
+                            audiences:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: >-
+                                The claim `aud` must have one of these. Without them, every audience is
+                                accepted.
+                            jwks:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                url:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: >-
+                                    An `https://` URL, which each zone fetches every 30 s. With `backendRef`, it
+                                    may be `http://`.
+                                backendRef:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    group:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Empty for a Service, `kuma.io` or `torii.io`.
+                                    kind:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                    name:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: >-
+                                        Name of the Service, the DNS name or IP address of a Host, or the
+                                        `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                                        `h2c://` for HTTP/2. Required.
+                                    namespace:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                    port:
+                                      type:
+                                      - integer
+                                      - "null"
+                                      minimum: 0
+                                      description: The port of a Service or Host.
+                                    weight:
+                                      type:
+                                      - integer
+                                      - "null"
+                                      minimum: 0
+                                      description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                  description: >-
+                                    The Service or Host that gets the request for `url`, as in the `backendRefs` of
+                                    an HTTPRoute.
+                                secretRef:
+                                  type:
+                                  - object
+                                  - "null"
+                                  properties:
+                                    name:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Name of the Secret or ConfigMap. Required.
+                                    key:
+                                      type:
+                                      - string
+                                      - "null"
+                                      description: Key of the entry. May be omitted if there is only one.
+                                  description: An entry of a Secret. It may also hold symmetric keys.
+                              description: >-
+                                Where the keys are. By default, OpenID Connect discovery finds them from the
+                                issuer's URL.
+                            caRef:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                name:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Its name. Required.
+                              description: >-
+                                A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults
+                                to the system's CAs.
+                          description: An issuer of tokens.
+                        description: A token must be valid for one of these, and have an expiry. Required.
+                      from:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            header:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of a header. Its value may start with `Bearer`.
+                            query:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Name of a query parameter. The gateway removes it before it logs or forwards
+                                the request.
+                            cookie:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of a cookie.
+                          description: The place of a token or API key in a request. Set exactly one field.
+                        description: "Where a request has its token. The first that is present counts. Defaults to `Authorization: Bearer`."
+                      claimToHeaders:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            claim:
+                              description: >-
+                                The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                                Required.
+                            header:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the header. A client cannot set it. Required.
+                          description: A claim that backends receive as a header.
+                        description: Claims that backends receive as headers.
+                      removeToken:
+                        type:
+                        - boolean
+                        - "null"
+                        description: Whether to remove the token before the request is forwarded. Defaults to false.
+                    description: Accepts a JSON Web Token.
+                  oidc:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      issuer:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          The URL of the provider, from which its endpoints and keys are discovered.
+                          Required.
+                      backendRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          group:
+                            type:
+                            - string
+                            - "null"
+                            description: Empty for a Service, `kuma.io` or `torii.io`.
+                          kind:
+                            type:
+                            - string
+                            - "null"
+                            description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: >-
+                              Name of the Service, the DNS name or IP address of a Host, or the
+                              `kuma.io/service` tag of a mesh service. A Host can also be `unix:PATH`, and start with
+                              `h2c://` for HTTP/2. Required.
+                          namespace:
+                            type:
+                            - string
+                            - "null"
+                            description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                          port:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: The port of a Service or Host.
+                          weight:
+                            type:
+                            - integer
+                            - "null"
+                            minimum: 0
+                            description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                        description: >-
+                          The Service or Host that gets the requests for discovery, keys and tokens in
+                          place of the issuer's host, as in the `backendRefs` of an HTTPRoute. Browsers still
+                          use the provider's public URLs.
+                      backendProtocol:
+                        type:
+                        - string
+                        - "null"
+                        enum:
+                        - HTTP
+                        - HTTPS
+                        - null
+                        description: "What `backendRef` speaks: `HTTPS` (the default) or `HTTP`."
+                      clientId:
+                        type:
+                        - string
+                        - "null"
+                        description: The client ID that the provider has for the gateway. Required.
+                      clientSecretRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Name of the Secret or ConfigMap. Required.
+                          key:
+                            type:
+                            - string
+                            - "null"
+                            description: Key of the entry. May be omitted if there is only one.
+                        description: The Secret with the client secret. Required.
+                      scopes:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: Scopes to request besides `openid`.
+                      callbackPath:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          The path to which the provider sends the browser back. Defaults to
+                          `/oauth2/callback`.
+                      logoutPath:
+                        type:
+                        - string
+                        - "null"
+                        description: The path that ends the session. Defaults to `/oauth2/logout`.
+                      refresh:
+                        type:
+                        - boolean
+                        - "null"
+                        description: >-
+                          Whether to renew expired tokens with the refresh token. Defaults to true. Turn
+                          it off if the provider's refresh tokens can be used only once.
+                      forwardAccessToken:
+                        type:
+                        - boolean
+                        - "null"
+                        description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
+                      forwardIDToken:
+                        type:
+                        - boolean
+                        - "null"
+                        description: >-
+                          Whether backends and authorization services receive the ID token in
+                          `x-id-token`. Defaults to false.
+                      postLogoutRedirectURL:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          Where the provider sends the browser after a logout. It must be registered
+                          there. By default, the provider shows its own page.
+                      authorizationParameters:
+                        type:
+                        - object
+                        - "null"
+                        additionalProperties:
+                          type: string
+                        description: "Additional parameters of the authorization request, such as `prompt: consent`. At most 16."
+                      claimToHeaders:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            claim:
+                              description: >-
+                                The name or path of the claim, such as `sub` or `[realm_access, roles]`.
+                                Required.
+                            header:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of the header. A client cannot set it. Required.
+                          description: A claim that backends receive as a header.
+                        description: Claims of the ID token that backends receive as headers.
+                      caRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Its name. Required.
+                        description: >-
+                          A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the
+                          system's CAs.
+                    description: Accepts a login at an OpenID Connect provider.
+                  apiKey:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      secretRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Its name. Required.
+                        description: "A Secret with one entry per client: its name and its key. Required."
+                      from:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: object
+                          properties:
+                            header:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of a header. Its value may start with `Bearer`.
+                            query:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                Name of a query parameter. The gateway removes it before it logs or forwards
+                                the request.
+                            cookie:
+                              type:
+                              - string
+                              - "null"
+                              description: Name of a cookie.
+                          description: The place of a token or API key in a request. Set exactly one field.
+                        description: >-
+                          Where a request has its key. Defaults to the header `x-api-key`. Backends do
+                          not receive it.
+                      clientHeader:
+                        type:
+                        - string
+                        - "null"
+                        description: The header in which backends receive the client's name. Defaults to `x-client`.
+                    description: Accepts an API key.
+                  basic:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      secretRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Name of the Secret or ConfigMap. Required.
+                          key:
+                            type:
+                            - string
+                            - "null"
+                            description: Key of the entry. May be omitted if there is only one.
+                        description: The Secret with a file that `htpasswd -B` wrote. Required.
+                      realm:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          The name that browsers show when they ask for the password. Defaults to
+                          `Restricted`.
+                      userHeader:
+                        type:
+                        - string
+                        - "null"
+                        description: The header in which backends receive the user's name. Defaults to `x-user`.
+                    description: Accepts a user name and password.
+                  sourceIPs:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: string
+                    description: >-
+                      Accepts the clients with these addresses or ranges. They have no identity and
+                      no claims.
+                description: One way to be admitted. Set exactly one field.
+              description: >-
+                Alternative methods, each at most once. A client in `sourceIPs` needs no
+                credentials. For others, the first method whose token, key or password the request has
+                decides, and otherwise the login.
             none:
               type:
               - object
@@ -6765,8 +7693,8 @@ components:
                 Whether the policy of a ListenerSet or route may replace this one. Defaults to
                 false.
           description: >-
-            Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and
-            `none`.
+            Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic`,
+            `anyOf` and `none`.
       additionalProperties: false
       required:
       - type
@@ -6952,12 +7880,9 @@ components:
                       type: object
                       properties:
                         claim:
-                          type:
-                          - array
-                          - "null"
-                          items:
-                            type: string
-                          description: The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
+                          description: >-
+                            The name or path of the claim, such as `groups` or `[realm_access, roles]`.
+                            Required.
                         anyOf:
                           type:
                           - array
@@ -6966,7 +7891,8 @@ components:
                             type: string
                           description: >-
                             The claim must be one of these strings, or a list that has one. `scope` counts
-                            as a list. `"true"` and `"false"` also match booleans. Required.
+                            as a list. `"true"` and `"false"` also match booleans, and `"42"` a number below
+                            2^53. Required.
                       description: A condition on one claim.
                     description: Claims of the verified token. They need `jwt` or `oidc` authentication.
                   clientCertificate:
@@ -8327,6 +9253,14 @@ components:
                   description: >-
                     The number of trusted proxies that append to `X-Forwarded-For`. Defaults to 1,
                     or to 0 with `proxyProtocol`.
+                header:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    The header in which they state the client's address, such as
+                    `CF-Connecting-IP`. They must overwrite it or append to it. Its last entry counts, without a port.
+                    Excludes `forwardedForHops`.
                 proxyProtocol:
                   type:
                   - boolean
@@ -8616,8 +9550,8 @@ components:
               items:
                 type: string
               description: >-
-                The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML, SVG
-                and plain text.
+                The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML,
+                plain text, WebAssembly, and the types that end in `+json` or `+xml`.
           description: >-
             Compresses responses. It replaces the gzip compression that a MeshGateway has
             by default.
@@ -11653,8 +12587,8 @@ components:
                         additionalProperties:
                           type: string
                         description: >-
-                          Torii defines `torii.io/acme`, which orders the certificate. Others have no
-                          effect.
+                          Torii defines `torii.io/acme`, which orders the certificate, and with it
+                          `torii.io/acme-contact` and `torii.io/acme-hostnames`. Others have no effect.
                     description: The certificates and TLS mode. Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
@@ -14746,8 +15680,8 @@ components:
                         additionalProperties:
                           type: string
                         description: >-
-                          Torii defines `torii.io/acme`, which orders the certificate. Others have no
-                          effect.
+                          Torii defines `torii.io/acme`, which orders the certificate, and with it
+                          `torii.io/acme-contact` and `torii.io/acme-hostnames`. Others have no effect.
                     description: The certificates and TLS mode. Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
@@ -26374,12 +27308,7 @@ components:
                     - "null"
                     description: Name of a request header.
                   claim:
-                    type:
-                    - array
-                    - "null"
-                    items:
-                      type: string
-                    description: The path of a string claim of the verified token.
+                    description: The name or path of a claim of the verified token, which may have any type.
                   client:
                     type:
                     - boolean
@@ -27298,8 +28227,8 @@ components:
               - string
               - "null"
               description: >-
-                The start of the cookie's name. A hash of the rule's backends follows. Defaults
-                to `torii-session`.
+                The start of the cookie's name. A hash of the backend follows. Defaults to
+                `torii-session`.
             absoluteTimeout:
               type:
               - string
