@@ -171,6 +171,7 @@ def test_staged_listener_gets_its_new_secret_and_then_a_renewed_one(site):
 def test_new_authentication_passes_if_refusals_are_expected(site, traffic, port):
     issuer = services.Issuer(port)
     change = [policy("AuthenticationPolicy", "api", site.on_route("app"), jwt=issuer.policy())]
+    wait(lambda: "depends on credentials" in site.deployment.torii("plan", "-f", "-", "--allow-unknown-zones", documents=change))
     rollout = site.roll_out(change, stage("east"), PAUSE, flags=["--expect=refused=100%"])
     canary = rollout.canary()
     traffic.wait_for(401, [canary])

@@ -5,6 +5,7 @@
 
 mod effects;
 mod hostnames;
+mod issuers;
 mod parts;
 mod placeholders;
 mod problems;
@@ -110,6 +111,9 @@ impl ZonePlanner {
             if !can_read_secrets {
                 // The candidate can have Secrets that are newer than `view`.
                 placeholders::substitute(candidate, &planner.store.view(), batch.as_mut());
+            }
+            if let Some(batch) = &batch {
+                candidate.replace(issuers::assumed(&planner.store.view(), batch).into_iter());
             }
             let allowed_bytes = (!can_read_secrets).then_some(MAX_ADDED_BYTES);
             let gateways = candidate.index().api_gateways().clone();

@@ -438,6 +438,20 @@ pub struct IssuerMetadata {
     pub error: Option<String>,
 }
 
+impl IssuerMetadata {
+    /// Stands in for an issuer that nobody has asked, in a configuration that no proxy gets.
+    pub fn placeholder(issuer: &str) -> Self {
+        Self {
+            issuer: issuer.to_owned(),
+            keys: Some(String::new()),
+            authorization_endpoint: Some(issuer.to_owned()),
+            token_endpoint: Some(issuer.to_owned()),
+            end_session_endpoint: Some(issuer.to_owned()),
+            ..Self::default()
+        }
+    }
+}
+
 impl JsonKind for IssuerMetadata {
     type Spec = Self;
 

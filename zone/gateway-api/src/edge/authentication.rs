@@ -118,12 +118,7 @@ impl PolicyReader<'_, '_> {
                 .reader
                 .objects
                 .has_placeholders
-                .then(|| IssuerMetadata {
-                    authorization_endpoint: Some(issuer.clone()),
-                    token_endpoint: Some(issuer.clone()),
-                    end_session_endpoint: Some(issuer.clone()),
-                    ..IssuerMetadata::default()
-                });
+                .then(|| IssuerMetadata::placeholder(issuer));
             return assumed.ok_or_else(|| {
                 ApiFailure::pending(format!(
                     "spec.{field}: the keys of {issuer} are being fetched"
