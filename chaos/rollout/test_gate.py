@@ -77,7 +77,7 @@ def test_case_10_outage_of_both_versions_is_not_blamed(deployment, site):
     no_retries = {"type": "Retry", "mesh": "default", "name": "none", "conf": {"http": {"numRetries": 0}}}
     site.serve(site.app("blue"), {**no_retries, "sources": [{"match": {"kuma.io/service": "edge"}}], "destinations": everything}, flags=())
     with Traffic(site.others(*stopped)) as traffic:
-        rollout = site.roll_out([site.app("blue", "/")], stage(bake="20s"))
+        rollout = site.roll_out([site.app("blue", "/")], stage(bake="20s"), flags=[IGNORE_TIMING])
         for zone in ZONES:
             rollout.canary(zone)
         backends()["blue"].is_down = True
@@ -91,7 +91,7 @@ def test_case_10_outage_of_both_versions_is_not_blamed(deployment, site):
 
 @pytest.mark.parametrize("api", ["MeshGatewayRoute"])
 def test_case_11_client_that_gets_404_is_not_blamed(site, traffic):
-    rollout = site.roll_out([site.app("green")], stage(bake="15s"))
+    rollout = site.roll_out([site.app("green")], stage(bake="15s"), flags=[IGNORE_TIMING])
     with Traffic([rollout.canary()], "/no-route", rate=50) as scanner:
         scanner.wait_for(404, count=500)
     rollout.wait_for("Completed", attempt=1, unverified=[])
