@@ -255,7 +255,7 @@ async fn serve(stream: UnixStream, forwarder: Arc<StreamForwarder>) {
 type ProxyResponse = Response<Either<ResponseStream, tonic::body::Body>>;
 
 impl StreamForwarder {
-    async fn forward(self: &Arc<Self>, mut request: Request<Incoming>) -> ProxyResponse {
+    async fn forward(self: &Arc<Self>, request: Request<Incoming>) -> ProxyResponse {
         if self.shutdown.is_cancelled() {
             return unavailable("the proxy is shutting down");
         }
@@ -275,11 +275,6 @@ impl StreamForwarder {
         if is_ads {
             self.cache.start_stream(Source::Zone);
             lock(&self.token_in_use).clone_from(&token);
-            if let Some(served) = self.cache.served_config()
-                && let Ok(value) = HeaderValue::try_from(serde_json::json!(served).to_string())
-            {
-                request.headers_mut().insert(ServedConfig::HEADER, value);
-            }
         }
         let observer = || is_cached.then(|| Observer::new(self));
         let attempt = is_ads.then(|| AdsAttempt::start(self));
@@ -374,8 +369,20 @@ impl StreamForwarder {
             value.set_sensitive(true);
             head.headers.insert(AUTHORIZATION, value);
         }
+        head.headers.extend(self.served_headers());
         let client = lock(&self.upstream).1.clone();
         Ok((client, Request::from_parts(head, body)))
+    }
+
+    /// Describes what the proxy serves. Every call has this, because status shows the last rejected one.
+    fn served_headers(&self) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        if let Some(served) = self.cache.served_config()
+            && let Ok(value) = HeaderValue::try_from(serde_json::json!(served).to_string())
+        {
+            headers.insert(ServedConfig::HEADER, value);
+        }
+        headers
     }
 
     fn last_error(&self) -> std::sync::MutexGuard<'_, String> {

@@ -105,9 +105,12 @@ impl Start<'_> {
             .and_then(|current| token::expiry(current.expose()))
             .is_some_and(|expiry| expiry <= torii_runtime::clock::now());
         let started = Instant::now();
+        let headers = http::HeaderMap::new();
         let successor = loop {
             let status =
-                match token_renewal::request_successor(client.zone, credentials, &node).await {
+                match token_renewal::request_successor(client.zone, credentials, &node, &headers)
+                    .await
+                {
                     Ok(successor) => break successor,
                     Err(status) => status,
                 };

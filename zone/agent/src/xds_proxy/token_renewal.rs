@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use http::Uri;
+use http::{HeaderMap, Uri};
 use prost::Message as _;
-use tonic::metadata::AsciiMetadataValue;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Status};
 
 use torii_auth::token::renewal::{RenewalStep, is_renewable, is_successor, next_step};
@@ -74,7 +74,8 @@ pub(super) async fn run(forwarder: Arc<StreamForwarder>, node: Node) {
 
 async fn renew(forwarder: &StreamForwarder, node: &Node) -> Result<(), Status> {
     let credentials = forwarder.with_credentials(|credentials| credentials.clone());
-    let successor = request_successor(&forwarder.zone, &credentials, node).await?;
+    let headers = forwarder.served_headers();
+    let successor = request_successor(&forwarder.zone, &credentials, node, &headers).await?;
     // The token file may have been replaced meanwhile.
     if forwarder.with_credentials(|current| current.set_successor(successor.expose())) {
         save(forwarder.cache.state_dir(), credentials.cipher(), successor).await;
@@ -90,10 +91,11 @@ pub(crate) async fn request_successor(
     zone: &ZoneAddresses,
     credentials: &ZoneCredentials,
     node: &Node,
+    headers: &HeaderMap,
 ) -> Result<RedactedString, Status> {
     let mut attempts = FuturesUnordered::new();
     for (_, url) in zone.all() {
-        attempts.push(request_from(url, credentials, node));
+        attempts.push(request_from(url, credentials, node, headers));
     }
     let mut failure = Status::unavailable("the zone has no address");
     while let Some(result) = attempts.next().await {
@@ -110,13 +112,14 @@ async fn request_from(
     url: &Uri,
     credentials: &ZoneCredentials,
     node: &Node,
+    headers: &HeaderMap,
 ) -> Result<RedactedString, Status> {
     let current = credentials.token().map_or("", RedactedString::expose);
     let original = credentials.original().map_or("", RedactedString::expose);
     if !is_renewable(original) {
         return Err(Status::failed_precondition("the token is not renewable"));
     }
-    let status = match call(url, credentials.ca(), current, node).await {
+    let status = match call(url, credentials.ca(), current, node, headers).await {
         Ok(successor) => return Ok(successor),
         Err(status) => status,
     };
@@ -128,10 +131,16 @@ async fn request_from(
     if token::expiry(original).is_some_and(|expiry| clock::now() < expiry) {
         return Ok(RedactedString::new(original));
     }
-    call(url, credentials.ca(), original, node).await
+    call(url, credentials.ca(), original, node, headers).await
 }
 
-async fn call(url: &Uri, ca: &str, token: &str, node: &Node) -> Result<RedactedString, Status> {
+async fn call(
+    url: &Uri,
+    ca: &str,
+    token: &str,
+    node: &Node,
+    headers: &HeaderMap,
+) -> Result<RedactedString, Status> {
     let transport = zone_client::<tonic::body::Body>(ca)
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let mut client = ProxyTokensClient::with_origin(transport, url.clone());
@@ -141,6 +150,7 @@ async fn call(url: &Uri, ca: &str, token: &str, node: &Node) -> Result<RedactedS
     let mut value = AsciiMetadataValue::try_from(token)
         .map_err(|_| Status::unauthenticated("the token is not a valid header value"))?;
     value.set_sensitive(true);
+    *request.metadata_mut() = MetadataMap::from_headers(headers.clone());
     request.metadata_mut().insert("authorization", value);
     let successor =
         match tokio::time::timeout(REQUEST_TIMEOUT, client.renew_proxy_token(request)).await {
