@@ -351,9 +351,10 @@ describe("console", () => {
   });
 
   it("shows Envoy's rejection as text", async () => {
-    const endpoint = { address: { socketAddress: { address: MARKUP, portValue: 80 } } };
-    const cluster = { name: "bad", type: "STATIC", loadAssignment: { clusterName: "bad", endpoints: [{ lbEndpoints: [{ endpoint }] }] } };
-    const conf = { imports: ["gateway-proxy"], modifications: [{ cluster: { operation: "add", value: JSON.stringify(cluster) } }] };
+    // The zone cannot withhold this patch, because its trials have no socket.
+    const socketOptions = [{ level: 1, name: 9999, intValue: 1, state: "STATE_PREBIND" }];
+    const listener = { name: MARKUP, address: { socketAddress: { address: "127.0.0.1", portValue: 18099 } }, socketOptions, filterChains: [{}] };
+    const conf = { imports: ["gateway-proxy"], modifications: [{ listener: { operation: "add", value: JSON.stringify(listener) } }] };
     await page.goto("/gui/proxy?zone=east&id=default/gateway-east");
     await demo.apply([{ type: "ProxyTemplate", mesh: "default", name: "bad", selectors: [{ match: { "kuma.io/service": "edge-gateway" } }], conf }], []);
     await see(MARKUP, page.locator("pre"));
