@@ -10,6 +10,8 @@ const ROUTE = "?kind=MeshGatewayRoute&mesh=default&name=staged";
 const REPLICAS = [21, 31, 22].map((host) => `127.0.${NET}.${host}`);
 /** The demo sends its 404s to only one of the replicas, and Chromium takes enough CPU time to delay requests. */
 const NOISE = "noRoute=100%,slow,silent";
+/** Under a required strategy, a ceiling above the default needs an emergency reason. */
+const REASON = "the sale has ended";
 const STAGES = [{ zones: ["east"], bake: "1h" }, { zones: ["west"], bake: "1h" }];
 
 const statuses = async (path) => (await Promise.all(REPLICAS.map((host) => get(host, 8080, path)))).sort().join(" ");
@@ -61,6 +63,10 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
     await page.getByLabel("Signals").fill(`redirects=100%, ${NOISE}`);
     await page.getByLabel("Signals").press("Enter");
     await press("Apply as rollout");
+    await see("Use a ceiling of at most 50%");
+    await expectStatus(409);
+    await page.getByLabel("Emergency reason").fill(REASON);
+    await press("Apply as rollout");
     await seePhase("Progressing");
     await page.evaluate(() => (window.isSameDocument = true));
     await see("Baking", page.locator("[data-zone=east]"));
@@ -98,7 +104,7 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
   });
 
   it("shows an alarm with its figures", async () => {
-    await demo.torii(["apply", "-f", "-", "--rollout", "--expect", NOISE], (await stored()).replace("/old", "/sale"));
+    await demo.torii(["apply", "-f", "-", "--rollout", "--expect", NOISE, "--emergency", REASON], (await stored()).replace("/old", "/sale"));
     await follow("Rollouts");
     await see("Progressing");
     await inspect("rollouts");
