@@ -15,7 +15,7 @@ const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy");
 /// Time for a condition. An error ratio may have to outweigh five minutes of earlier traffic.
 const TIMEOUT: Duration = Duration::from_secs(360);
 
-/// Makes Envoy reject a cluster.
+/// Makes Envoy reject a listener. The zone cannot withhold it, because its trials have no socket.
 const REJECTED_TEMPLATE: &str = "
 type: ProxyTemplate
 mesh: default
@@ -24,11 +24,13 @@ selectors: [{match: {kuma.io/service: edge-gateway}}]
 conf:
   imports: [gateway-proxy]
   modifications:
-    - cluster:
+    - listener:
         operation: add
         value: |
-          {name: rejected, type: STATIC, loadAssignment: {clusterName: rejected, endpoints: [{lbEndpoints: [
-            {endpoint: {address: {socketAddress: {address: not-an-address, portValue: 80}}}}]}]}}
+          name: rejected
+          address: {socketAddress: {address: 127.0.0.1, portValue: 18099}}
+          socketOptions: [{level: 1, name: 9999, intValue: 1, state: STATE_PREBIND}]
+          filterChains: [{}]
 ";
 
 #[tokio::test(flavor = "multi_thread")]
