@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use super::node::DocumentNode;
 use super::proto_json::{self, Strictness};
+use crate::json_kind::JsonKind as _;
+use crate::kinds::MeshOpenTelemetryBackend;
 use crate::registry::KindEntry;
 use crate::violation::Violations;
 
@@ -38,6 +40,12 @@ pub(crate) fn read(
                     fields.retain(|key, _| !ignored_keys.contains(&key.as_str()));
                 }
                 Ok(serde_json::to_vec(&fields).unwrap_or_default().into())
+            }
+            // Kuma documents this kind without a spec. For a policy, that is more likely a truncated file.
+            DocumentNode::Null
+                if kind.descriptor.name == MeshOpenTelemetryBackend::DESCRIPTOR.name =>
+            {
+                Ok(Bytes::from_static(b"{}"))
             }
             other => Err(single_violation(format!(
                 "must be an object, not {}",

@@ -8,7 +8,7 @@ const DOCUMENTS: &str = include_str!("kuma_documents.yaml");
 #[test]
 fn kuma_documents_are_admitted_unchanged() {
     let documents = universal::parse(DOCUMENTS, "kuma_documents.yaml").unwrap();
-    assert_eq!(documents.len(), 8);
+    assert_eq!(documents.len(), 9);
     for document in documents {
         let mode = match document.resource.kind.descriptor.name {
             "Dataplane" => Mode::Zone("east".to_owned()),

@@ -114,3 +114,10 @@ spec:
         protocol: HTTP
         crossMesh: true
         hostname: shop.mesh
+---
+apiVersion: kuma.io/v1alpha1
+kind: MeshOpenTelemetryBackend
+metadata:
+  name: node-collector
+  labels:
+    kuma.io/mesh: default

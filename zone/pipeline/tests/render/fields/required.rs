@@ -40,5 +40,7 @@ fn resource_without_required_field_is_rejected() {
         }
     }
     assert!(tried.len() > 400, "tried only {} fields", tried.len());
+    // Kuma documents this kind without a spec, so the parser reads a missing one as empty.
+    assert!(accepted.remove("MeshOpenTelemetryBackend spec"));
     assert!(accepted.is_empty(), "not required: {accepted:#?}");
 }
