@@ -167,6 +167,7 @@ impl Index {
             context: CrossMeshContext {
                 zone: Arc::from(zone),
                 egresses: Arc::default(),
+                egress_meshes: BTreeSet::new(),
                 hosts: Arc::default(),
                 ingress_routes: IngressRoutes::default(),
                 cas: BTreeMap::new(),

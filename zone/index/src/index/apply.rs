@@ -106,7 +106,14 @@ impl Index {
                 ..now.clone()
             });
         let result = mesh.apply(key, resource, last_known_good.as_ref(), affected);
-        let cross_mesh_changed = mesh.cross_mesh_version() != cross_mesh_version;
+        let mut cross_mesh_changed = mesh.cross_mesh_version() != cross_mesh_version;
+        if is_mesh {
+            cross_mesh_changed |= if mesh.tables().settings().uses_zone_egress() {
+                self.context.egress_meshes.insert(name.clone())
+            } else {
+                self.context.egress_meshes.remove(name)
+            };
+        }
         let egress_usage_changed = mesh.has_proxies() != had_proxies && mesh.may_use_egress();
         let mut hostname_changes = mesh.take_hostname_changes();
         let ca = mesh.ca();

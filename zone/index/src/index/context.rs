@@ -1,6 +1,6 @@
 //! The zone-wide state that all meshes depend on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_vip::ActiveVipCidrs;
@@ -18,6 +18,8 @@ pub(super) struct CrossMeshContext {
     pub(super) zone: Arc<str>,
     /// ZoneEgresses of the zone.
     pub(super) egresses: Arc<[Egress]>,
+    /// The meshes with `routing.zoneEgress`. An egress forwards to other zones only for these.
+    pub(super) egress_meshes: BTreeSet<String>,
     /// Resolved IP addresses of DNS names.
     pub(super) hosts: Arc<HostAddresses>,
     /// Routes into other zones.

@@ -231,10 +231,7 @@ fn cross_mesh_upstreams(
                 .entry(Arc::from(mesh))
                 .or_insert_with_key(|mesh| CrossMeshGateways {
                     upstreams: UpstreamView {
-                        mesh: Arc::new(MeshSettings {
-                            name: mesh.clone(),
-                            spec: base.mesh.spec.clone(),
-                        }),
+                        mesh: Arc::new(cross_mesh_settings(&base.mesh, mesh, context)),
                         services: OrdMap::new(),
                         last_protocols: OrdMap::new(),
                         externals: BTreeMap::new(),
@@ -263,4 +260,21 @@ fn cross_mesh_upstreams(
             .extend(cross_mesh.map(|cross_mesh| (name, cross_mesh)));
     }
     by_mesh
+}
+
+/// Returns the settings with which a client reaches the gateways of `mesh`. They are those of the
+/// client's mesh, except that it bypasses an egress that does not serve `mesh`.
+fn cross_mesh_settings(
+    client: &MeshSettings,
+    mesh: &Arc<str>,
+    context: &CrossMeshContext,
+) -> MeshSettings {
+    let mut spec = client.spec.clone();
+    if let Some(routing) = &mut spec.routing {
+        routing.zone_egress &= context.egress_meshes.contains(&**mesh);
+    }
+    MeshSettings {
+        name: mesh.clone(),
+        spec,
+    }
 }

@@ -463,6 +463,31 @@ fn client_is_affected_by_cross_mesh_gateways_in_other_zones() {
 }
 
 #[test]
+fn cross_mesh_client_uses_egress_only_if_both_meshes_enable_it() {
+    let mesh = |name: &str, egress: bool| {
+        resource(&format!(
+            "{{type: Mesh, name: {name}, routing: {{zoneEgress: {egress}}}, \
+             mtls: {{enabledBackend: ca-1, backends: [{{name: ca-1, type: builtin}}]}}}}"
+        ))
+    };
+    let client = "{type: Dataplane, name: one, networking: {address: 127.0.1.1, gateway: {tags: {kuma.io/service: one}}, outbound: \
+                  [{port: 1, tags: {kuma.io/service: xgw, kuma.io/mesh: beta}}]}}";
+    let mut index = base_index();
+    put(&mut index, resource(client));
+    for of_client in [true, false] {
+        put(&mut index, mesh("default", of_client));
+        for of_gateway in [true, false] {
+            let beta = mesh("beta", of_gateway);
+            let affected = index.apply([(beta.key.clone(), Some(Arc::new(beta)))]);
+            assert!(affected.sidecars.contains(&id("one")));
+            let outbound = index.sidecar(&id("one")).unwrap().outbound.unwrap();
+            let settings = &outbound.cross_mesh["beta"].upstreams.mesh;
+            assert_eq!(settings.uses_zone_egress(), of_client && of_gateway);
+        }
+    }
+}
+
+#[test]
 fn sidecar_is_affected_by_inbound_policies() {
     let mut index = base_index();
     let sidecars = |index: &mut Index, yaml: &str| {
