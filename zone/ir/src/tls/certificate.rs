@@ -5,7 +5,7 @@
 //! condition under which Envoy 1.40 rejects a certificate (DEVIATE).
 
 use x509_parser::certificate::{Validity, X509Certificate};
-use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::extensions::GeneralName;
 use x509_parser::oid_registry::Oid;
 use x509_parser::prelude::FromDer as _;
 use x509_parser::public_key::PublicKey as LeafKey;
@@ -79,12 +79,7 @@ impl ServerCertificate {
             }
         }
         let key = key.ok_or("secret: missing private key: add its PEM block")?;
-        if chain.first().is_some_and(|leaf| !allows_server_auth(leaf)) {
-            return Err(
-                "the certificate's extended key usage lacks serverAuth, so clients reject it: use a server certificate"
-                    .to_owned(),
-            );
-        }
+        check_server_auth(&chain)?;
         Self::from_chain_and_key(chain, key)
     }
 
@@ -121,7 +116,10 @@ impl ServerCertificate {
     /// Fails like [`Self::parse`], but ignores blocks of other types.
     pub fn parse_pair(certificate: &[u8], key: &[u8]) -> Result<Self, String> {
         let parsed = Self::parse_client(certificate, key).map_err(|(_, reason)| reason)?;
-        Self::parse([&parsed.chain, parsed.key.expose()].concat().as_bytes())
+        let blocks = pem::blocks(parsed.chain.as_bytes())?;
+        let chain: Vec<_> = blocks.into_iter().map(|block| block.der).collect();
+        check_server_auth(&chain)?;
+        Ok(parsed)
     }
 
     fn from_chain_and_key(chain: Vec<Vec<u8>>, key: Key) -> Result<Self, String> {
@@ -345,6 +343,40 @@ fn check_leaf(der: &[u8], key: &PrivateKey) -> Result<KeyType, String> {
     Ok(key_type)
 }
 
+fn check_server_auth(chain: &[Vec<u8>]) -> Result<(), String> {
+    if chain.first().is_some_and(|leaf| !allows_server_auth(leaf)) {
+        return Err(
+                "the certificate's extended key usage lacks serverAuth, so clients reject it: use a server certificate"
+                    .to_owned(),
+            );
+    }
+    if chain.first().is_some_and(|leaf| !has_name(leaf)) {
+        return Err(
+            "the certificate has an empty common name, or no name at all: issue it for the hostname".to_owned(),
+        );
+    }
+    Ok(())
+}
+
+/// Envoy derives the context of a server's TLS sessions from these names, and fails without one.
+fn has_name(der: &[u8]) -> bool {
+    let Ok((_, leaf)) = X509Certificate::from_der(der) else {
+        return false;
+    };
+    if let Some(name) = leaf.subject().iter_common_name().next() {
+        return !name.as_slice().is_empty();
+    }
+    let Ok(Some(names)) = leaf.subject_alternative_name() else {
+        return false;
+    };
+    names.value.general_names.iter().any(|name| {
+        matches!(
+            name,
+            GeneralName::DNSName(_) | GeneralName::IPAddress(_) | GeneralName::URI(_)
+        )
+    })
+}
+
 /// A certificate without the extension may be used for any purpose (RFC 5280 §4.2.1.12).
 fn allows_server_auth(der: &[u8]) -> bool {
     let Ok((_, leaf)) = X509Certificate::from_der(der) else {
@@ -386,12 +418,8 @@ fn key_matches(leaf: &X509Certificate<'_>, key: &PublicKey) -> bool {
 }
 
 fn allows_signing(leaf: &X509Certificate<'_>) -> bool {
-    leaf.extensions()
-        .iter()
-        .all(|extension| match extension.parsed_extension() {
-            ParsedExtension::KeyUsage(usage) => usage.digital_signature(),
-            _ => true,
-        })
+    leaf.key_usage()
+        .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.digital_signature()))
 }
 
 #[cfg(test)]

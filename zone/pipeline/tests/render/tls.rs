@@ -153,6 +153,8 @@ fn envoy_rejects_every_invalid_certificate() {
         ("prime256v1.crt", "prime256v1-other.key"),
         ("must-staple.crt", "rsa-2048.key"),
         ("ec-signs-certificates-only.crt", "prime256v1.key"),
+        ("ec-malformed-key-usage.crt", "prime256v1.key"),
+        ("nameless.crt", "prime256v1.key"),
     ] {
         let label = format!("{certificate} {key}");
         let pem = [read_fixture(certificate), read_fixture(key)].concat();

@@ -32,3 +32,5 @@ done
 certificate rsa-2048 must-staple -addext "tlsfeature=status_request"
 certificate prime256v1 ec-signs-certificates-only -addext "keyUsage=critical,keyCertSign"
 certificate rsa-2048 rsa-signs-certificates-only -addext "keyUsage=critical,keyCertSign"
+certificate prime256v1 ec-malformed-key-usage -addext "keyUsage=DER:0500"
+openssl req -x509 -new -key prime256v1.key -subj /O=nameless -days 36500 -out nameless.crt

@@ -325,3 +325,12 @@ fn covers_hostname_follows_dns_sans() {
     }
     assert!(!covers_hostname(&[], "shop.example.com"));
 }
+
+#[test]
+fn leaf_needs_name_and_readable_key_usage() {
+    assert_rejected(&[P256_KEY, fixture!("nameless.crt")], "no name at all");
+    assert_rejected(
+        &[P256_KEY, fixture!("ec-malformed-key-usage.crt")],
+        "digitalSignature",
+    );
+}
