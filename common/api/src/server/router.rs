@@ -40,12 +40,15 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
     let server = if api.scheme == "https" { "api" } else { "http" };
     let routes = routes(extra);
     let document = ServedDocument::new(routes.descriptions(), Arc::clone(&api.mode));
-    let router = routes
-        .with_extension(document)
+    let handlers: Router = routes
         .into_router(&api)
         .fallback(|| async { http_errors::not_found() })
-        .layer(middleware::from_fn_with_state(api.clone(), charge_user))
         .with_state(api.clone());
+    // A layer on `handlers` would be copied, with its state, for each method of each path.
+    let router: Router = Router::new()
+        .fallback_service(handlers)
+        .layer(axum::Extension(document))
+        .layer(middleware::from_fn_with_state(api.clone(), charge_user));
     let rejections = RejectionLog::new(server);
     let router = require_authentication(router, api.clone(), rejections.clone());
     // These two are the only exceptions to authentication.
