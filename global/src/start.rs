@@ -429,8 +429,8 @@ fn load_single_node_dir(
         if let Some(dir) = backup {
             recovery::restore_ca(dir, &path)?;
         }
-        // The keys of user tokens, zone tokens and the default mesh's dataplane tokens.
-        SigningKey::prepare(3);
+        // The keys of zone tokens and the default mesh's dataplane tokens.
+        SigningKey::prepare(2);
     }
     let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
     let (node_dir, admin) = tokio::task::block_in_place(create)?;

@@ -1,4 +1,4 @@
-//! RSA keys for signing tokens, and the names of the secrets that store them
+//! Keys for signing tokens, and the names of the secrets that store them
 //! (control-plane-api §8.7, §10.3).
 
 use std::fmt;
@@ -6,14 +6,15 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use getrandom::SysRng;
-use jsonwebtoken::EncodingKey;
+use jsonwebtoken::{Algorithm, EncodingKey};
+use rcgen::{KeyPair, PKCS_ED25519, PublicKeyData as _, SubjectPublicKeyInfo};
 use rsa::pkcs1::{
     DecodeRsaPrivateKey as _, DecodeRsaPublicKey as _, EncodeRsaPrivateKey as _,
     EncodeRsaPublicKey as _,
 };
 use rsa::pkcs8::{DecodePrivateKey as _, DecodePublicKey as _, LineEnding};
 use rsa::traits::PublicKeyParts as _;
-use rustls::pki_types::{SignatureVerificationAlgorithm, alg_id};
+use rustls::pki_types::{AlgorithmIdentifier, SignatureVerificationAlgorithm, alg_id};
 
 use torii_resource::kinds::{GlobalSecret, Secret};
 use torii_resource::{Kind as _, Mode, ResourceKey};
@@ -25,14 +26,16 @@ const MIN_MODULUS_BYTES: usize = KEY_BITS / 8;
 /// An error parsing or generating a key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// The input is not a PEM or DER RSA key of the expected type.
-    #[error("invalid RSA {0} key: expected PEM `RSA {1} KEY` or `{1} KEY`, or PKCS#1 DER")]
+    /// The input is not a PEM or DER key of the expected type.
+    #[error(
+        "invalid {0} key: expected RSA or Ed25519 as PEM `RSA {1} KEY` or `{1} KEY`, or PKCS#1 DER"
+    )]
     Malformed(&'static str, &'static str),
     /// The key is too short to be secure. Contains its size in bits.
     #[error("RSA key is too short: got {0} bits, need at least 2048")]
     TooShort(usize),
     /// The system random number generator failed, or the key could not be encoded.
-    #[error("failed to generate RSA key: {0}")]
+    #[error("failed to generate signing key: {0}")]
     Generate(String),
 }
 
@@ -194,9 +197,18 @@ fn parse_serial(name: &str, prefix: &str) -> Option<u64> {
 /// A private key that signs tokens. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct SigningKey {
-    private: rsa::PrivateKey,
+    private: PrivateMaterial,
     encoding_key: EncodingKey,
 }
+
+#[derive(Clone)]
+enum PrivateMaterial {
+    Rsa(Arc<rsa::PrivateKey>),
+    Ed25519(Arc<KeyPair>),
+}
+
+/// [`SigningKey::generate`] or [`SigningKey::generate_ed25519`].
+pub type KeyGenerator = fn() -> Result<SigningKey, KeyError>;
 
 /// The threads that [`SigningKey::prepare`] has started, and whose keys nobody has taken yet.
 static PREPARED: Mutex<Vec<JoinHandle<Result<SigningKey, KeyError>>>> = Mutex::new(Vec::new());
@@ -225,17 +237,40 @@ impl SigningKey {
         key.unwrap_or_else(Self::random)
     }
 
+    /// Generates an Ed25519 key, which takes no noticeable time. Kuma's control planes cannot verify
+    /// its tokens, but kumactl and kuma-dp can present them.
+    ///
+    /// # Errors
+    /// Fails if the system random number generator fails.
+    pub fn generate_ed25519() -> Result<Self, KeyError> {
+        KeyPair::generate_for(&PKCS_ED25519)
+            .map(Self::from_ed25519)
+            .map_err(|error| KeyError::Generate(error.to_string()))
+    }
+
+    fn from_ed25519(pair: KeyPair) -> Self {
+        Self {
+            encoding_key: EncodingKey::from_ed_der(pair.serialized_der()),
+            private: PrivateMaterial::Ed25519(Arc::new(pair)),
+        }
+    }
+
     fn random() -> Result<Self, KeyError> {
         let private = rsa::PrivateKey::new(&mut SysRng, KEY_BITS)
             .map_err(|error| KeyError::Generate(error.to_string()))?;
-        Self::new(private)
+        Self::from_rsa(private)
     }
 
-    /// Parses a PKCS#1 or PKCS#8 key in PEM or DER encoding.
+    /// Parses an RSA key in PKCS#1 or PKCS#8 as PEM or DER, or an Ed25519 key as PEM.
     ///
     /// # Errors
     /// Fails if the key is malformed or too short.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
+        if let Ok(text) = std::str::from_utf8(bytes)
+            && let Ok(pair) = KeyPair::from_pkcs8_pem_and_sign_algo(text, &PKCS_ED25519)
+        {
+            return Ok(Self::from_ed25519(pair));
+        }
         let private = std::str::from_utf8(bytes)
             .ok()
             .and_then(|pem| {
@@ -250,28 +285,32 @@ impl SigningKey {
         if private.size() < MIN_MODULUS_BYTES {
             return Err(KeyError::TooShort(private.size() * 8));
         }
-        Self::new(private)
+        Self::from_rsa(private)
     }
 
-    fn new(private: rsa::PrivateKey) -> Result<Self, KeyError> {
+    fn from_rsa(private: rsa::PrivateKey) -> Result<Self, KeyError> {
         let der = private
             .to_pkcs1_der()
             .map_err(|error| KeyError::Generate(error.to_string()))?;
         let encoding_key = EncodingKey::from_rsa_der(der.as_bytes());
         Ok(Self {
-            private,
+            private: PrivateMaterial::Rsa(Arc::new(private)),
             encoding_key,
         })
     }
 
-    /// Encodes the key as PEM `RSA PRIVATE KEY`, the format stored in secrets.
+    /// Encodes the key as PEM `RSA PRIVATE KEY` or `PRIVATE KEY`, the format stored in secrets.
     ///
     /// # Errors
     /// Fails if the key cannot be encoded.
     pub fn to_pem(&self) -> Result<String, KeyError> {
-        let pem = self.private.to_pkcs1_pem(LineEnding::LF);
-        pem.map(|pem| pem.to_string())
-            .map_err(|error| KeyError::Generate(error.to_string()))
+        match &self.private {
+            PrivateMaterial::Rsa(private) => private
+                .to_pkcs1_pem(LineEnding::LF)
+                .map(|pem| pem.to_string())
+                .map_err(|error| KeyError::Generate(error.to_string())),
+            PrivateMaterial::Ed25519(pair) => Ok(pair.serialize_pem()),
+        }
     }
 
     /// Returns the corresponding public key.
@@ -279,15 +318,32 @@ impl SigningKey {
     /// # Errors
     /// Fails if the key cannot be encoded.
     pub fn public(&self) -> Result<PublicKey, KeyError> {
-        PublicKey::new(self.private.to_public_key())
+        match &self.private {
+            PrivateMaterial::Rsa(private) => PublicKey::from_rsa(&private.to_public_key()),
+            PrivateMaterial::Ed25519(pair) => {
+                PublicKey::from_bytes(pair.public_key_pem().as_bytes())
+            }
+        }
     }
 
-    /// Encodes the public key as PEM `RSA PUBLIC KEY`.
+    /// Encodes the public key as PEM `RSA PUBLIC KEY` or `PUBLIC KEY`.
     ///
     /// # Errors
     /// Fails if the key cannot be encoded.
     pub fn public_pem(&self) -> Result<String, KeyError> {
-        self.public()?.to_pem()
+        Ok(self.public()?.to_pem())
+    }
+
+    /// Returns whether this is an RSA key, the only type that Kuma can read.
+    pub fn is_rsa(&self) -> bool {
+        matches!(self.private, PrivateMaterial::Rsa(_))
+    }
+
+    pub(crate) fn algorithm(&self) -> Algorithm {
+        match self.private {
+            PrivateMaterial::Rsa(_) => Algorithm::RS256,
+            PrivateMaterial::Ed25519(_) => Algorithm::EdDSA,
+        }
     }
 
     pub(crate) fn encoding_key(&self) -> &EncodingKey {
@@ -303,28 +359,36 @@ impl fmt::Debug for SigningKey {
 
 /// The RS256 verifier of rustls, which is five times faster than the `rsa` crate. Any
 /// unauthenticated client can trigger a verification.
-static RS256: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> = LazyLock::new(|| {
+static RS256: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> =
+    LazyLock::new(|| find_verifier(alg_id::RSA_PKCS1_SHA256));
+static ED25519: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> =
+    LazyLock::new(|| find_verifier(alg_id::ED25519));
+
+fn find_verifier(id: AlgorithmIdentifier) -> Option<&'static dyn SignatureVerificationAlgorithm> {
     let provider = rustls::crypto::ring::default_provider();
     provider
         .signature_verification_algorithms
         .all
         .iter()
         .copied()
-        .find(|algorithm| algorithm.signature_alg_id() == alg_id::RSA_PKCS1_SHA256)
-});
+        .find(|algorithm| algorithm.signature_alg_id() == id)
+}
 
 /// A public key that verifies tokens.
 #[derive(Clone)]
-pub struct PublicKey {
-    public: rsa::PublicKey,
-    /// PKCS#1 encoding of the key.
-    der: Arc<[u8]>,
+pub struct PublicKey(PublicMaterial);
+
+#[derive(Clone, PartialEq)]
+enum PublicMaterial {
+    /// In PKCS#1 DER.
+    Rsa(Arc<[u8]>),
+    Ed25519(Arc<SubjectPublicKeyInfo>),
 }
 
 impl PublicKey {
-    /// Returns whether both are the same RSA key.
+    /// Returns whether both are the same key.
     pub(crate) fn is_same_key(&self, other: &Self) -> bool {
-        self.public == other.public
+        self.0 == other.0
     }
 
     /// Parses an `RSA PUBLIC KEY` or `PUBLIC KEY` in PEM or DER encoding.
@@ -332,6 +396,12 @@ impl PublicKey {
     /// # Errors
     /// Fails if the key is malformed or too short.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
+        if let Ok(text) = std::str::from_utf8(bytes)
+            && let Ok(info) = SubjectPublicKeyInfo::from_pem(text)
+            && *info.algorithm() == PKCS_ED25519
+        {
+            return Ok(Self(PublicMaterial::Ed25519(Arc::new(info))));
+        }
         let public = std::str::from_utf8(bytes)
             .ok()
             .and_then(|pem| {
@@ -346,33 +416,42 @@ impl PublicKey {
         if public.size() < MIN_MODULUS_BYTES {
             return Err(KeyError::TooShort(public.size() * 8));
         }
-        Self::new(public)
+        Self::from_rsa(&public)
     }
 
-    fn new(public: rsa::PublicKey) -> Result<Self, KeyError> {
+    fn from_rsa(public: &rsa::PublicKey) -> Result<Self, KeyError> {
         let der = public
             .to_pkcs1_der()
             .map_err(|error| KeyError::Generate(error.to_string()))?;
-        let der = der.as_bytes().into();
-        Ok(Self { public, der })
+        Ok(Self(PublicMaterial::Rsa(der.as_bytes().into())))
     }
 
-    /// Encodes the key as PEM `RSA PUBLIC KEY`.
-    ///
-    /// # Errors
-    /// Fails if the key cannot be encoded.
-    pub fn to_pem(&self) -> Result<String, KeyError> {
-        self.public
-            .to_pkcs1_pem(LineEnding::LF)
-            .map_err(|error| KeyError::Generate(error.to_string()))
+    /// Encodes the key as PEM `RSA PUBLIC KEY` or `PUBLIC KEY`.
+    pub fn to_pem(&self) -> String {
+        let block = match &self.0 {
+            PublicMaterial::Rsa(der) => pem::Pem::new("RSA PUBLIC KEY", der.to_vec()),
+            PublicMaterial::Ed25519(info) => {
+                pem::Pem::new("PUBLIC KEY", info.subject_public_key_info())
+            }
+        };
+        pem::encode_config(
+            &block,
+            pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF),
+        )
     }
 
-    /// Returns whether `signature` is a valid RS256 signature of `message`.
-    pub(crate) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
-        RS256.is_some_and(|rs256| {
-            let verified = rs256.verify_signature(&self.der, message, signature);
-            verified.is_ok()
-        })
+    /// Returns whether `algorithm` is that of this key, and `signature` is valid for `message`.
+    pub(crate) fn verifies(&self, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
+        match (&self.0, algorithm) {
+            (PublicMaterial::Rsa(der), Algorithm::RS256) => RS256
+                .is_some_and(|verifier| verifier.verify_signature(der, message, signature).is_ok()),
+            (PublicMaterial::Ed25519(info), Algorithm::EdDSA) => ED25519.is_some_and(|verifier| {
+                verifier
+                    .verify_signature(info.der_bytes(), message, signature)
+                    .is_ok()
+            }),
+            _ => false,
+        }
     }
 }
 

@@ -1,8 +1,8 @@
-//! Issues and verifies user, zone, dataplane and join tokens, which are RS256 JWTs
+//! Issues and verifies user, zone, dataplane and join tokens, which are JWTs
 //! (control-plane-api §10.2, kds §3.2).
 //!
-//! Only RS256 with a `kid` from the key ring is accepted. Every token must have an expiry and an
-//! ID, so that it can be revoked.
+//! A token must have a `kid` from the key ring, and that key's algorithm: RS256 or EdDSA. It must
+//! also have an expiry and an ID, so that it can be revoked.
 
 mod cipher;
 mod claims;
@@ -140,7 +140,7 @@ fn sign(
     key: &SigningKey,
     serial: u64,
 ) -> Result<String, IssueError> {
-    let mut header = Header::new(Algorithm::RS256);
+    let mut header = Header::new(key.algorithm());
     header.kid = Some(serial.to_string());
     jsonwebtoken::encode(&header, claims, key.encoding_key()).map_err(|_| IssueError::Key(kind))
 }
@@ -334,8 +334,8 @@ pub(crate) fn verify_with_credential<C: Claims>(
     }
     let header = jsonwebtoken::decode_header(token)
         .map_err(|_| malformed("not a signed JWT with a valid header"))?;
-    if header.alg != Algorithm::RS256 {
-        return Err(malformed("not signed with RS256"));
+    if !matches!(header.alg, Algorithm::RS256 | Algorithm::EdDSA) {
+        return Err(malformed("not signed with RS256 or EdDSA"));
     }
     let kid = header
         .kid
@@ -358,7 +358,7 @@ pub(crate) fn verify_with_credential<C: Claims>(
     let key = signed.rsplit_once('.').and_then(|(message, signature)| {
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
         let mut keys = ring.verification_keys(family, serial);
-        keys.find(|key| key.verifies(message.as_bytes(), &signature))
+        keys.find(|key| key.verifies(header.alg, message.as_bytes(), &signature))
     });
     let key = key.ok_or_else(|| or_wrong_kind(TokenError::BadSignature { kind }))?;
     let mut claims =

@@ -243,7 +243,7 @@ pub fn node_sans(name: &str, address: IpAddr) -> Vec<String> {
 }
 
 fn generate_secrets(ca: &Ca, now: Timestamp) -> Result<BootstrapSecrets, InitError> {
-    let key = SigningKey::generate()?;
+    let key = SigningKey::generate_ed25519()?;
     Ok(BootstrapSecrets {
         admin_token: issue(
             &UserClaims::admin(),

@@ -164,7 +164,7 @@ pub(crate) async fn admin_credentials(
 ) -> Result<Option<ZoneAdminCredentials>, IdentityError> {
     let path = config.data_dir.join(ADMIN_TOKEN_FILE);
     if user_signing_keys(&store.view()).next().is_none() {
-        let signing = tokio::task::block_in_place(SigningKey::generate)?;
+        let signing = SigningKey::generate_ed25519()?;
         let token = issue(
             &UserClaims::admin(),
             &signing,

@@ -6,7 +6,6 @@ use torii_api::admin::admin_socket;
 use torii_api::rest_certificate::{self, CertificateRole};
 use torii_api::{OidcProviders, TokenKeys};
 use torii_audit::AuditLog;
-use torii_auth::keys::SigningKey;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::{local_ca, token};
 use torii_runtime::{Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit};
@@ -79,13 +78,9 @@ pub(super) async fn run_node(
     // On first start there is no cached configuration to serve, so fail fast on a bad token file.
     if let Some(path) = &config.token_file
         && !config.store_dir().exists()
+        && !config.wait_for_token_file
     {
-        if config.wait_for_token_file {
-            // Use the time for the keys of user tokens and of the first dataplane token.
-            SigningKey::prepare(2);
-        } else {
-            token::from_file(path)?;
-        }
+        token::from_file(path)?;
     }
     let tasks = Tasks::new(shutdown.clone());
     let routers = CurrentRouters::default();

@@ -20,6 +20,7 @@ pub async fn run(targets: &Targets, count: usize) -> HeldConnections {
 /// A client that sends calls with a forged token to each port in turn.
 pub struct ForgedTokenClient<'a> {
     targets: &'a Targets,
+    user_token: String,
     token: String,
     connections: [Option<Http2Client>; 4],
     calls: usize,
@@ -29,7 +30,8 @@ impl<'a> ForgedTokenClient<'a> {
     pub fn new(targets: &'a Targets) -> Self {
         Self {
             targets,
-            token: forged_token(),
+            user_token: forged_token("EdDSA", &[7; 64]),
+            token: forged_token("RS256", &[7; 256]),
             connections: [const { None }; 4],
             calls: 0,
         }
@@ -55,8 +57,13 @@ impl<'a> ForgedTokenClient<'a> {
                 .ok();
         }
         let Some(connection) = slot else { return };
+        let token = if matches!(port_index, 1 | 2) {
+            &self.user_token
+        } else {
+            &self.token
+        };
         if connection
-            .round_trip(request(connection, port_index, &self.token))
+            .round_trip(request(connection, port_index, token))
             .await
             .is_err()
         {
@@ -86,12 +93,13 @@ fn request(connection: &Http2Client, port_index: usize, token: &str) -> http::Re
     request.unwrap()
 }
 
-/// Returns a well-formed token with an invalid signature of the correct length.
-fn forged_token() -> String {
-    let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"RS256","kid":"1","typ":"JWT"}"#);
+/// Returns a well-formed token with an invalid signature, which must have the correct length.
+fn forged_token(algorithm: &str, signature: &[u8]) -> String {
+    let header =
+        URL_SAFE_NO_PAD.encode(json!({"alg": algorithm, "kid": "1", "typ": "JWT"}).to_string());
     let claims = URL_SAFE_NO_PAD.encode(
         r#"{"Name":"x","Zone":"east","Scope":["cp"],"Mesh":"default","exp":4000000000,"jti":"x"}"#,
     );
-    let signature = URL_SAFE_NO_PAD.encode([7; 256]);
+    let signature = URL_SAFE_NO_PAD.encode(signature);
     format!("{header}.{claims}.{signature}")
 }

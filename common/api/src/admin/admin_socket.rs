@@ -283,9 +283,8 @@ async fn create_signing_key(actor: &str, store: &Store) -> Result<(), String> {
         },
     );
     let next_serial = serials.max().unwrap_or_default().saturating_add(1);
-    let generated = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
-    let pem = generated
-        .map_err(|error| error.to_string())?
+    let pem = SigningKey::generate_ed25519()
+        .and_then(|key| key.to_pem())
         .map_err(|error| error.to_string())?;
     let proposal = Proposal {
         changes: vec![create_secret(

@@ -178,7 +178,14 @@ pub(crate) async fn add_key(
     family: &TokenFamily,
     serial: u64,
 ) -> Result<(), Problem> {
-    let generated = tokio::task::spawn_blocking(|| SigningKey::generate()?.to_pem()).await;
+    // Kuma zones receive the global's keys for zones and proxies, and can only read RSA.
+    let needs_rsa = matches!(*request.api.mode, Mode::Global) && *family != TokenFamily::User;
+    let generate = if needs_rsa {
+        SigningKey::generate
+    } else {
+        SigningKey::generate_ed25519
+    };
+    let generated = tokio::task::spawn_blocking(move || generate()?.to_pem()).await;
     let pem = match generated {
         Ok(Ok(pem)) => pem,
         Ok(Err(error)) => {

@@ -21,7 +21,7 @@ fn key_secret(name: &str, key: &SigningKey) -> Resource {
 }
 
 fn is_same_key(left: &PublicKey, right: &SigningKey) -> bool {
-    left.to_pem().unwrap() == right.public_pem().unwrap()
+    left.to_pem() == right.public_pem().unwrap()
 }
 
 #[test]

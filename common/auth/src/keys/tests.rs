@@ -15,8 +15,9 @@ fn key_round_trips_through_all_encodings() {
     let key = SigningKey::generate().unwrap();
     let pem = key.to_pem().unwrap();
     assert!(pem.starts_with("-----BEGIN RSA PRIVATE KEY-----\n"));
-    let pkcs_8 = key.private.to_pkcs8_pem(LineEnding::LF).unwrap();
-    let der = key.private.to_pkcs1_der().unwrap();
+    let private = rsa::PrivateKey::from_pkcs1_pem(&pem).unwrap();
+    let pkcs_8 = private.to_pkcs8_pem(LineEnding::LF).unwrap();
+    let der = private.to_pkcs1_der().unwrap();
     for encoded in [
         pem.as_bytes(),
         format!("\n{pem}\n\n").as_bytes(),
@@ -30,21 +31,38 @@ fn key_round_trips_through_all_encodings() {
     }
     let public = key.public_pem().unwrap();
     assert!(public.starts_with("-----BEGIN RSA PUBLIC KEY-----\n"));
-    let spki = key
-        .private
+    let spki = private
         .to_public_key()
         .to_public_key_pem(LineEnding::LF)
         .unwrap();
     for encoded in [public.as_bytes(), spki.as_bytes()] {
-        assert_eq!(
-            PublicKey::from_bytes(encoded).unwrap().to_pem().unwrap(),
-            public
-        );
+        assert_eq!(PublicKey::from_bytes(encoded).unwrap().to_pem(), public);
     }
     assert_eq!(
         format!("{key:?} {:?}", key.public().unwrap()),
         "SigningKey(…) PublicKey(…)"
     );
+}
+
+#[test]
+fn stored_ed25519_key_verifies_only_its_own_signatures() {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    let stored = SigningKey::generate_ed25519().unwrap().to_pem().unwrap();
+    let key = SigningKey::from_bytes(stored.as_bytes()).unwrap();
+    let header = jsonwebtoken::Header::new(key.algorithm());
+    let token = jsonwebtoken::encode(&header, &serde_json::json!({}), key.encoding_key()).unwrap();
+    let (message, encoded) = token.rsplit_once('.').unwrap();
+    let signature = URL_SAFE_NO_PAD.decode(encoded).unwrap();
+
+    let public = PublicKey::from_bytes(key.public_pem().unwrap().as_bytes()).unwrap();
+    assert!(public.verifies(Algorithm::EdDSA, message.as_bytes(), &signature));
+    assert!(!public.verifies(Algorithm::EdDSA, b"other", &signature));
+    assert!(!public.verifies(Algorithm::RS256, message.as_bytes(), &signature));
+    let other = SigningKey::generate_ed25519().unwrap().public().unwrap();
+    assert!(!other.verifies(Algorithm::EdDSA, message.as_bytes(), &signature));
+    assert!(!other.is_same_key(&public));
 }
 
 #[test]
