@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use torii_auth::keys::KeyError;
+use torii_auth::keys::{KeyError, KeyGenerator};
 use torii_cluster::node_dir::BootstrapSecrets;
 use torii_reconcile::ReconcileStatus;
 use torii_runtime::Backoff;
@@ -25,6 +25,7 @@ pub(crate) async fn run(
     store: Store,
     cluster: String,
     secrets: BootstrapSecrets,
+    generate_key: KeyGenerator,
     dir: PathBuf,
     status: ReconcileStatus,
 ) -> Result<(), KeyError> {
@@ -37,8 +38,9 @@ pub(crate) async fn run(
             tracing::debug!(%error, "failed to set the cluster version; retrying");
             backoff.wait().await;
         }
-        let reconciler =
-            tokio::task::block_in_place(|| BootstrapReconciler::new(&cluster, &secrets))?;
+        let reconciler = tokio::task::block_in_place(|| {
+            BootstrapReconciler::new(&cluster, &secrets, generate_key)
+        })?;
         let trigger = Notify::new();
         tokio::select! {
             () = torii_reconcile::run(store.clone(), reconciler, status, &trigger) => {}

@@ -13,6 +13,7 @@ use clap::Args;
 use serde::Deserialize;
 
 use torii_audit::AuditConfig;
+use torii_auth::keys::{KeyGenerator, SigningKey};
 use torii_auth::tls::{TlsError, check_name};
 use torii_issuers::{InvalidNetwork, TenantNetworks};
 use torii_resource::duration::DurationArg;
@@ -175,6 +176,17 @@ pub struct GlobalFlags {
         default_missing_value = "true"
     )]
     pub http: Option<bool>,
+    /// Start a new cluster faster, by generating RSA signing keys only when a Kuma zone connects. That
+    /// zone rejects proxy tokens that were issued earlier [default: false]
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_DEFER_RSA_KEYS",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub defer_rsa_keys: Option<bool>,
     /// Accept this zone without a token from the given addresses (repeatable), for Kuma zones up to
     /// 2.14, which send none. Any client at these addresses that uses the zone's name receives the
     /// private keys of all meshes. Without a CIDR, only this host is allowed
@@ -218,6 +230,8 @@ pub struct GlobalConfig {
     pub listen_address: Option<IpAddr>,
     /// Additional SANs for the node's certificate.
     pub san: Vec<String>,
+    /// Whether a new cluster starts with only Ed25519 signing keys.
+    pub defer_rsa_keys: bool,
     /// KDS port.
     pub kds_port: u16,
     /// REST port.
@@ -349,6 +363,7 @@ impl GlobalFlags {
             address: self.address.or(file.address),
             listen_address: self.listen_address.or(file.listen_address),
             san,
+            defer_rsa_keys: self.defer_rsa_keys.or(file.defer_rsa_keys).unwrap_or(false),
             kds_port: self.kds_port.or(file.kds_port).unwrap_or(KDS_PORT),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
@@ -405,6 +420,15 @@ impl GlobalFlags {
 }
 
 impl GlobalConfig {
+    /// Returns what generates a new cluster's keys for zone and dataplane tokens.
+    pub(crate) fn key_generator(&self) -> KeyGenerator {
+        if self.defer_rsa_keys {
+            SigningKey::generate_ed25519
+        } else {
+            SigningKey::generate
+        }
+    }
+
     /// Returns the node directory, which holds the node's certificate and the member list.
     pub fn node_dir(&self) -> PathBuf {
         let default = || self.data_dir.join("node");

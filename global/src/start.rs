@@ -180,6 +180,7 @@ pub async fn run(
             store.clone(),
             cluster,
             secrets,
+            config.key_generator(),
             path.clone(),
             reconcile_status.clone(),
         );
@@ -429,8 +430,10 @@ fn load_single_node_dir(
         if let Some(dir) = backup {
             recovery::restore_ca(dir, &path)?;
         }
-        // The keys of zone tokens and the default mesh's dataplane tokens.
-        SigningKey::prepare(2);
+        if !config.defer_rsa_keys {
+            // The keys of zone tokens and of the default mesh's dataplane tokens, which Kuma zones read.
+            SigningKey::prepare(2);
+        }
     }
     let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
     let (node_dir, admin) = tokio::task::block_in_place(create)?;

@@ -10,6 +10,7 @@ mod global_to_zone;
 mod hold;
 mod ingest;
 mod ingress_filter;
+mod kuma_keys;
 mod kuma_proxies;
 mod kuma_queries;
 mod latency;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use torii_api::resources::system_change::{create, create_secret, remove};
 use torii_api::{PlannedWrite, Problem};
-use torii_auth::keys::{KeyError, SigningKey, TokenFamily};
+use torii_auth::keys::{KeyError, KeyGenerator, SigningKey, TokenFamily};
 use torii_cluster::init::INITIAL_KEY_SERIAL;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::defaults::{
@@ -36,9 +36,10 @@ pub(super) fn dependent_changes(
     let superseded = superseded_in_request(write);
     let exists = |key: &ResourceKey| write.after.get(key).is_some() || superseded.contains(key);
     // RSA key generation takes about 100 ms, so move the worker's other tasks to another thread.
-    tokio::task::block_in_place(|| create_defaults(name, spec, exists)).map_err(|error| {
-        Problem::unavailable(format!("failed to generate the mesh signing key: {error}"))
-    })
+    tokio::task::block_in_place(|| create_defaults(name, spec, SigningKey::generate, exists))
+        .map_err(|error| {
+            Problem::unavailable(format!("failed to generate the mesh signing key: {error}"))
+        })
 }
 
 /// Returns the default policies that a new Mesh, or a resource that is written with it, supersedes.
@@ -105,6 +106,7 @@ fn delete_skipped_policies(
 pub(crate) fn create_defaults(
     mesh: &str,
     spec: &kuma::Mesh,
+    generate_key: KeyGenerator,
     exists: impl Fn(&ResourceKey) -> bool,
 ) -> Result<Vec<Change>, KeyError> {
     let mut changes = Vec::new();
@@ -113,7 +115,7 @@ pub(crate) fn create_defaults(
     };
     let key = family.signing_key(INITIAL_KEY_SERIAL);
     if !exists(&key) {
-        changes.push(create_secret(key, &SigningKey::generate()?.to_pem()?));
+        changes.push(create_secret(key, &generate_key()?.to_pem()?));
     }
     let policies = default_policies(mesh, &spec.skip_creating_initial_policies);
     changes.extend(

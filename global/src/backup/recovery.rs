@@ -186,6 +186,7 @@ mod tests {
             lost.clone(),
             "id".to_owned(),
             secrets,
+            torii_auth::SigningKey::generate_ed25519,
             path("lost-node"),
             ReconcileStatus::default(),
         )

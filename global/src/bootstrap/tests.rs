@@ -1,6 +1,6 @@
 use std::net::IpAddr;
 
-use torii_auth::{KeyRing, TokenFamily};
+use torii_auth::{KeyRing, SigningKey, TokenFamily};
 use torii_cluster::init::init_single_node;
 use torii_cluster::node_dir::NodeDir;
 use torii_reconcile::ReconcileStatus;
@@ -29,6 +29,7 @@ async fn bootstrap_commits_one_revision_with_working_keys_and_runs_once() {
             store.clone(),
             cluster.clone(),
             secrets.clone(),
+            SigningKey::generate,
             path.clone(),
             ReconcileStatus::default(),
         );

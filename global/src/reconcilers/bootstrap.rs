@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use torii_api::resources::system_change::{create, create_secret};
 use torii_api::tokens::token_records::TokenRecord;
-use torii_auth::keys::{KeyError, SigningKey, TokenFamily};
+use torii_auth::keys::{KeyError, KeyGenerator, TokenFamily};
 use torii_cluster::ca_state::CA_KEY;
 use torii_cluster::init::INITIAL_KEY_SERIAL;
 use torii_cluster::node_dir::BootstrapSecrets;
@@ -35,8 +35,12 @@ impl BootstrapReconciler {
     ///
     /// # Errors
     /// Fails if key generation fails.
-    pub(crate) fn new(cluster: &str, secrets: &BootstrapSecrets) -> Result<Self, KeyError> {
-        let changes = initial_changes(cluster, secrets)?;
+    pub(crate) fn new(
+        cluster: &str,
+        secrets: &BootstrapSecrets,
+        generate_key: KeyGenerator,
+    ) -> Result<Self, KeyError> {
+        let changes = initial_changes(cluster, secrets, generate_key)?;
         Ok(Self { changes })
     }
 }
@@ -63,8 +67,12 @@ impl Reconciler for BootstrapReconciler {
     }
 }
 
-fn initial_changes(cluster: &str, secrets: &BootstrapSecrets) -> Result<Vec<Change>, KeyError> {
-    let zone_key = SigningKey::generate()?.to_pem()?;
+fn initial_changes(
+    cluster: &str,
+    secrets: &BootstrapSecrets,
+    generate_key: KeyGenerator,
+) -> Result<Vec<Change>, KeyError> {
+    let zone_key = generate_key()?.to_pem()?;
     let config = system::Config {
         config: cluster.to_owned(),
     };
@@ -89,6 +97,7 @@ fn initial_changes(cluster: &str, secrets: &BootstrapSecrets) -> Result<Vec<Chan
     changes.extend(admission::mesh_defaults::create_defaults(
         DEFAULT_MESH,
         &default,
+        generate_key,
         |_| false,
     )?);
     Ok(changes)

@@ -16,8 +16,8 @@ use torii_store::{
 };
 
 use super::authn::AuthenticatedZone;
-use super::hold;
 use super::state::KdsServerState;
+use super::{hold, kuma_keys};
 
 /// Kind of the records. It is not in the kind registry, so the records appear in backups and the
 /// audit log but not in any API.
@@ -91,6 +91,7 @@ pub(super) async fn admit_kuma(
     let view = zones.store.linearizable().await;
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     if !was_torii(&view, zone) {
+        kuma_keys::ensure_rsa(&zones.store, &zones.keys, zone).await?;
         return hold::register(&zones.store, zone).await;
     }
     let reason = rejection_reason(zone);

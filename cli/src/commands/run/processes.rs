@@ -78,6 +78,7 @@ impl Processes {
             Role::First(_) => vec![
                 format!("--address={}", self.address),
                 format!("--http={}", self.ports.has_http),
+                "--defer-rsa-keys".to_owned(),
             ],
             Role::Joined(JoinRole::Node(_)) => {
                 let peer = host.joined.first()?.parse::<http::Uri>().ok()?;
