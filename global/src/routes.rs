@@ -11,7 +11,7 @@ use futures::stream::BoxStream;
 use tokio::sync::watch;
 
 use torii_api::admin::blocked::blocked_problem;
-use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::expiry::{self, CertificatesInUse, CredentialKind, ExpiringCredential};
 use torii_api::admin::{last_backup, mtls_expiry, problems};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::resources::kuma_zones;
@@ -59,7 +59,7 @@ pub(crate) struct GlobalRouteState {
     /// The CA certificate (PEM) that the node started with.
     pub(crate) initial_ca_pem: String,
     /// The certificates that meshes depend on, with their expiry times.
-    pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+    pub(crate) certificates: watch::Receiver<CertificatesInUse>,
     /// The operator's certificate for the REST port.
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// Blocked work of the reconcilers.
@@ -231,7 +231,7 @@ impl GlobalRouteState {
                 .as_deref()
                 .map(|files| CertificateRole::Rest.expiry_of(files)),
         );
-        credentials.extend_from_slice(&self.certificates.borrow());
+        credentials.extend(self.certificates.borrow().to_report(clock::now()));
         credentials
     }
 

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::task::TaskTracker;
 
 use torii_ads::ProxyStatusTable;
-use torii_api::admin::expiry::{self, ExpiringCredential};
+use torii_api::admin::expiry::{self, CertificatesInUse};
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::RestCertificateError;
@@ -407,7 +407,7 @@ impl Components {
     fn route_state(
         &self,
         identity: &ZoneIdentity,
-        certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+        certificates: watch::Receiver<CertificatesInUse>,
         api_certificate: Option<Arc<CertificateFiles>>,
     ) -> Arc<ZoneRouteState> {
         let kds_client = self.kds_client.clone();

@@ -74,10 +74,17 @@ impl Validity {
 
     /// Returns whether at most a fifth of the lifetime, and at most 30 days, remain.
     pub fn expires_soon(&self, now: Timestamp) -> bool {
+        now >= self.warning_start()
+    }
+
+    /// Returns the time from which it [expires soon](Self::expires_soon).
+    pub fn warning_start(&self) -> Timestamp {
         let lifetime = self.until.duration_since(self.from);
         let warning_period = (lifetime / WARNING_LIFETIME_DIVISOR)
             .min(SignedDuration::try_from(MAX_WARNING_PERIOD).unwrap_or(lifetime));
-        self.until.duration_since(now) <= warning_period
+        self.until
+            .saturating_sub(warning_period)
+            .unwrap_or(self.from)
     }
 }
 

@@ -9,7 +9,7 @@ use futures::stream::BoxStream;
 use tokio::sync::{Notify, watch};
 
 use torii_api::admin::blocked::blocked_problem;
-use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::expiry::{self, CertificatesInUse, CredentialKind, ExpiringCredential};
 use torii_api::admin::mtls_expiry;
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
@@ -57,7 +57,7 @@ pub(crate) struct ZoneRouteState {
     /// Expiry of the zone's CA.
     pub(crate) ca_expiry: Vec<ExpiringCredential>,
     /// Expiry of the certificates that the meshes use.
-    pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+    pub(crate) certificates: watch::Receiver<CertificatesInUse>,
     /// The operator's certificate for the REST port.
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// The certificate of the Kuma zone that this zone has replaced.
@@ -170,7 +170,7 @@ impl ZoneRouteState {
         );
         let kuma = self.kuma_certificate.as_deref();
         credentials.extend(kuma.map(|files| CertificateRole::Kuma.expiry_of(files)));
-        credentials.extend_from_slice(&self.certificates.borrow());
+        credentials.extend(self.certificates.borrow().to_report(clock::now()));
         credentials
     }
 

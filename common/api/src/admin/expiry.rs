@@ -1,10 +1,10 @@
 //! Tracks the expiry of tokens, CAs and the certificates that meshes and gateways use, so that
 //! status and metrics can warn in advance.
 
+mod in_use;
 mod tokens;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use tokio::sync::watch;
@@ -19,10 +19,12 @@ use torii_resource::kinds::{ExternalService, Mesh, MeshExternalService, MeshGate
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_runtime::clock;
-use torii_store::{Store, StoreEvent, View};
+use torii_store::{Store, StoreEvent};
 
 use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem, Status};
 
+use in_use::Certificates;
+pub use in_use::CertificatesInUse;
 pub use tokens::{proxy_tokens, token_file};
 
 /// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
@@ -270,10 +272,6 @@ pub fn control_plane_ca(owner: &str, certificate_pem: &str) -> Option<ExpiringCr
     })
 }
 
-/// The certificates and certificate references in the store, by resource.
-#[derive(Debug, Default)]
-struct Certificates(BTreeMap<ResourceKey, CertificateUsage>);
-
 #[derive(Debug, Default)]
 struct CertificateUsage {
     validity: Option<Validity>,
@@ -292,16 +290,15 @@ type ScopedName = (NamespacedName, bool);
 
 /// Publishes certificate expiry times to `sender` and to the metrics as the store changes. Runs
 /// until the store stops.
-pub async fn watch_certificates(store: Store, sender: watch::Sender<Arc<Vec<ExpiringCredential>>>) {
+pub async fn watch_certificates(store: Store, sender: watch::Sender<CertificatesInUse>) {
     let view = store.view();
     let mut events = store.watch(view.revision());
     let mut certificates = Certificates::from_view(&view);
     let mut gauges = Gauges::default();
     drop(view);
     loop {
-        let credentials = certificates.in_use();
-        gauges.set(&credentials);
-        sender.send_replace(Arc::new(credentials));
+        gauges.set(&certificates.published.to_report(clock::now()));
+        sender.send_replace(certificates.published.clone());
         let mut changed = false;
         while !changed {
             changed = match events.next().await {
@@ -319,74 +316,6 @@ pub async fn watch_certificates(store: Store, sender: watch::Sender<Arc<Vec<Expi
                 None => return,
             };
         }
-    }
-}
-
-impl Certificates {
-    fn from_view(view: &View) -> Self {
-        let mut certificates = Self::default();
-        for resource in view.iter() {
-            certificates.update(&resource.key, Some(resource));
-        }
-        certificates
-    }
-
-    /// Records the current state of a resource. Returns whether it has, or had, a certificate or a
-    /// reference to one.
-    fn update(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let usage = resource
-            .map(CertificateUsage::from_resource)
-            .filter(CertificateUsage::is_relevant);
-        match usage {
-            Some(usage) => {
-                self.0.insert(key.clone(), usage);
-                true
-            }
-            None => self.0.remove(key).is_some(),
-        }
-    }
-
-    /// Returns the certificates that are in use. Unreferenced Secrets are ignored.
-    fn in_use(&self) -> Vec<ExpiringCredential> {
-        let mut in_use: BTreeMap<&ResourceKey, CredentialKind> = BTreeMap::new();
-        let tls_secrets: BTreeMap<&ScopedName, &ResourceKey> = self
-            .0
-            .iter()
-            .filter_map(|(key, usage)| Some((usage.tls_secret.as_ref()?, key)))
-            .collect();
-        // A zone's own Secret hides a global one, which only global objects can refer to.
-        let find_tls_secret = |reference: &ScopedName| {
-            let own = tls_secrets.get(&(reference.0.clone(), false));
-            own.or_else(|| tls_secrets.get(reference)).copied()
-        };
-        for (key, usage) in &self.0 {
-            let kind = credential_kind(key);
-            in_use.extend(usage.secret_refs.iter().map(|secret| (secret, kind)));
-            let referenced = usage.tls_secret_refs.iter().filter_map(find_tls_secret);
-            in_use.extend(referenced.map(|secret| (secret, kind)));
-            if key.kind.as_str() != Secret::DESCRIPTOR.name && usage.tls_secret.is_none() {
-                in_use.insert(key, kind);
-            }
-        }
-        let credential = |(key, kind): (&ResourceKey, CredentialKind)| {
-            let usage = self.0.get(key)?;
-            Some(ExpiringCredential {
-                kind,
-                owner: key.to_string(),
-                resource: Some(key.clone()),
-                validity: usage.validity?,
-                remedy: match (kind, &usage.intermediate) {
-                    (CredentialKind::MeshCa, _) => {
-                        "replace it with `torii global mesh-ca MESH --rotate`".to_owned()
-                    }
-                    (_, Some(subject)) => format!(
-                        "this is the intermediate CA {subject:?}, not the leaf. Replace it in the chain"
-                    ),
-                    (_, None) => "replace it with a new certificate".to_owned(),
-                },
-            })
-        };
-        in_use.into_iter().filter_map(credential).collect()
     }
 }
 

@@ -193,3 +193,22 @@ fn gauge_is_cleared_when_certificate_is_no_longer_used() {
     let values = gauges.update(&certificates.in_use());
     assert!(values[&CredentialKind::Certificate].is_nan(), "{values:?}");
 }
+
+#[test]
+fn selected_certificates_give_same_report_as_all() {
+    let mut certificates = Certificates::default();
+    for (name, days) in [("a", 90), ("b", 10), ("c", 30), ("b", 400)] {
+        let user = ResourceKey::new("MeshGateway", "default", name);
+        certificates.update(&user, Some(&gateway(name)));
+        let stored = secret(name, days);
+        certificates.update(&stored.key, Some(&stored));
+    }
+    for (day, count) in [(-10, 3), (9, 1), (80, 2), (500, 3)] {
+        let selected = certificates.published.to_report(at(day));
+        assert_eq!(selected.len(), count, "{day}");
+        assert_eq!(
+            report(&selected, at(day)).1,
+            report(&certificates.in_use(), at(day)).1
+        );
+    }
+}
