@@ -4,6 +4,7 @@
 //! another leader continues an order. Gateways answer HTTP-01 challenges without state, from the
 //! account's thumbprint in the ACMEStatus. For DNS-01, the task publishes the records itself.
 
+mod backlog;
 mod ca;
 mod dns;
 mod dns01;

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
 use torii_auth::Validity;
@@ -17,6 +18,7 @@ use torii_resource::meta::label::MANAGED_BY;
 use torii_resource::{JsonKind as _, Kind as _, Mode, Resource};
 use torii_store::{Change, ResourceChange, View};
 
+use super::backlog::Backlog;
 use super::job::{FOR_ROUTES_LABEL, secret_key};
 use super::routes;
 use super::state::{ACCOUNT_PREFIX, ORDER_PREFIX, account_key, order_key};
@@ -31,9 +33,9 @@ const MAX_UNUSED_ACCOUNTS: usize = 32;
 /// Keeps a proposal small. The controller reconciles again after each.
 const MAX_CHANGES: usize = 1_000;
 
-const CERTIFICATE: &str = ACMECertificate::DESCRIPTOR.name;
+pub(super) const CERTIFICATE: &str = ACMECertificate::DESCRIPTOR.name;
 const STATUS: &str = ACMEStatus::DESCRIPTOR.name;
-const OWNERS: [&str; 2] = [Gateway::DESCRIPTOR.name, ListenerSet::DESCRIPTOR.name];
+pub(super) const OWNERS: [&str; 2] = [Gateway::DESCRIPTOR.name, ListenerSet::DESCRIPTOR.name];
 
 /// Certificates with their labels, by the Secret that they write.
 pub(super) type Certificates = BTreeMap<NamespacedName, (ACMECertificate, Labels)>;
@@ -42,6 +44,7 @@ pub(super) struct AcmeReconciler {
     context: IssuerContext,
     /// Whether the last plan depended on routes.
     reads_routes: AtomicBool,
+    backlog: Mutex<Backlog>,
 }
 
 impl AcmeReconciler {
@@ -49,6 +52,7 @@ impl AcmeReconciler {
         Self {
             context,
             reads_routes: AtomicBool::new(false),
+            backlog: Mutex::default(),
         }
     }
 }
@@ -64,13 +68,19 @@ impl Reconciler for AcmeReconciler {
     }
 
     fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        // Nothing panics under the lock, so poisoning can be ignored.
+        let mut backlog = self.backlog.lock().unwrap_or_else(PoisonError::into_inner);
         let Generated {
             mut changes,
             blocked,
             reads_routes,
-        } = generate(view, &self.context.mode);
+        } = generate_changed(&mut backlog, view, &self.context.mode);
         self.reads_routes.store(reads_routes, Ordering::Relaxed);
-        changes.extend(orphans(view, &self.context.mode, now));
+        if backlog.may_have_orphans {
+            let deletions = orphans(view, &self.context.mode, now);
+            backlog.may_have_orphans = !deletions.is_empty();
+            changes.extend(deletions);
+        }
         changes.truncate(MAX_CHANGES);
         ReconcilePlan {
             proposal: self.context.proposal(view, changes),
@@ -80,7 +90,7 @@ impl Reconciler for AcmeReconciler {
     }
 }
 
-fn listeners(owner: &Resource) -> Vec<Listener> {
+pub(super) fn listeners(owner: &Resource) -> Vec<Listener> {
     if owner.key.kind.as_str() == Gateway::DESCRIPTOR.name {
         Gateway::decode(&owner.spec).unwrap_or_default().listeners
     } else {
@@ -96,6 +106,25 @@ struct Generated {
     /// The listeners and routes that do not get what they ask for.
     blocked: Vec<BlockedReason>,
     reads_routes: bool,
+}
+
+/// Returns the same as [`generate`], without reading what an earlier call found in order.
+fn generate_changed(backlog: &mut Backlog, view: &View, mode: &Mode) -> Generated {
+    let generated = generate(&backlog.take(view), mode);
+    // The plan may not be committed, and each must list all that is blocked.
+    let blocked = generated
+        .blocked
+        .iter()
+        .filter_map(|reason| reason.resource.as_ref());
+    for key in generated
+        .changes
+        .iter()
+        .map(|change| &change.key)
+        .chain(blocked)
+    {
+        backlog.keep(key);
+    }
+    generated
 }
 
 fn generate(view: &View, mode: &Mode) -> Generated {
@@ -238,7 +267,7 @@ mod tests {
     use serde_json::json;
     use torii_resource::Stamp;
     use torii_resource::meta::label::{CLUSTER, ORIGIN};
-    use torii_store::Op;
+    use torii_store::{KeyPrecondition, Op, Proposal};
 
     use super::*;
     use crate::testing::object;
@@ -302,6 +331,59 @@ mod tests {
             generate(&View::from_iter([shop.clone()]), &zone()).changes,
             [remove(&shop)]
         );
+    }
+
+    #[test]
+    fn plan_for_changes_equals_plan_for_everything() {
+        let commit = |view: &View, changes| {
+            let proposal = Proposal {
+                changes,
+                ..Proposal::default()
+            };
+            view.preview(proposal, Timestamp::UNIX_EPOCH)
+                .unwrap()
+                .unwrap()
+                .0
+        };
+        let rival = json!({"dnsNames": ["a.test"], "secretName": "tls", "acceptTerms": true});
+        let objects = [
+            owner("Gateway", "edge.bank", &[], "c.test"),
+            owner("ListenerSet", "a.shop", &[], "a.test"),
+            owner("ListenerSet", "b.shop", &[], "b.test"),
+            object(CERTIFICATE, "rival.shop", &[], &rival),
+        ];
+        let mut backlog = Backlog::default();
+        let mut view = View::default();
+        // Each step creates or deletes an object.
+        for index in [0, 1, 2, 3, 1, 3, 2, 0] {
+            let resource: &Resource = &objects[index];
+            let change = match view.get(&resource.key) {
+                Some(stored) => remove(stored),
+                None => Change {
+                    key: resource.key.clone(),
+                    expect: KeyPrecondition::Absent,
+                    op: Op::Put {
+                        labels: resource.labels.clone(),
+                        spec: resource.spec.clone(),
+                        created: None,
+                    },
+                },
+            };
+            view = commit(&view, vec![change]);
+            let expected = generate(&view, &zone()).changes;
+            // The controller plans twice before it commits.
+            for _ in 0..2 {
+                assert_eq!(
+                    generate_changed(&mut backlog, &view, &zone()).changes,
+                    expected
+                );
+            }
+            if !expected.is_empty() {
+                view = commit(&view, expected);
+            }
+            assert_eq!(generate_changed(&mut backlog, &view, &zone()).changes, []);
+            assert!(backlog.take(&view).is_empty());
+        }
     }
 
     #[test]
