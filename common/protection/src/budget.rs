@@ -46,7 +46,7 @@ type AccountId = (ResourceKey, Arc<str>);
 /// The new charges of some objects. An empty list removes the object from the account.
 type AccountChanges = BTreeMap<AccountId, BTreeMap<ResourceKey, Vec<Charge>>>;
 /// Several keys for each key. No stored value is `None`, which only starts a range.
-type KeyPairs = OrdSet<(ResourceKey, Option<ResourceKey>)>;
+pub(crate) type KeyPairs = OrdSet<(ResourceKey, Option<ResourceKey>)>;
 
 /// Why a Gateway does not accept an object. Displayed with the cost, the limit and the fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,7 +133,7 @@ fn written_key(key: &ResourceKey) -> ResourceKey {
     ResourceKey::new(kind, "", api::original_name(kind, &key.name))
 }
 
-fn paired_with(pairs: &KeyPairs, key: &ResourceKey) -> Vec<ResourceKey> {
+pub(crate) fn paired_with(pairs: &KeyPairs, key: &ResourceKey) -> Vec<ResourceKey> {
     let first: (ResourceKey, Option<ResourceKey>) = (key.clone(), None);
     let found = pairs.range(first..).take_while(|pair| pair.0 == *key);
     found.filter_map(|pair| pair.1.clone()).collect()

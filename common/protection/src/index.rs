@@ -1,5 +1,7 @@
 //! Keeps the listeners, matches and restrictions of one store. Clones share their memory.
 
+mod dependents;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
 use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey};
 
+use crate::budget::KeyPairs;
 use crate::listener::{Listener, PARENT_KINDS};
 use crate::overlap::common_segments;
 use crate::policy::{RESTRICTION_KINDS, Restriction};
@@ -41,6 +44,8 @@ pub struct ProtectionIndex {
     /// The number of matches of MeshHTTPRoutes on a listener. They replace its MeshGatewayRoutes.
     mesh_http_matches: OrdMap<HostKey, usize>,
     pub(crate) routes: OrdMap<ResourceKey, Arc<Route>>,
+    /// The routes that name each ListenerSet, by the key that it was written with.
+    routes_by_set: KeyPairs,
     hosts: OrdMap<HostKey, HostMatches>,
     pub(crate) policies: OrdMap<ResourceKey, Arc<Restriction>>,
     pub(crate) by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
@@ -56,7 +61,8 @@ pub(crate) struct Affected {
     /// The routes whose matches or restrictions may differ.
     pub(crate) routes: BTreeSet<ResourceKey>,
     pub(crate) policies: BTreeSet<ResourceKey>,
-    pub(crate) has_listeners: bool,
+    /// The gateways and ListenerSets whose listeners differ.
+    pub(crate) parents: BTreeSet<ResourceKey>,
 }
 
 fn host_key(port: &Arc<GatewayPort>, hostname: &str) -> HostKey {
@@ -155,38 +161,14 @@ impl ProtectionIndex {
                 set(&mut self.retained, key, new.map(Arc::new));
             }
         }
-        let parents = self.put_parents(parents, !namespaces.is_empty());
-        affected.has_listeners = !parents.is_empty();
-        if affected.has_listeners || !namespaces.is_empty() {
-            for (key, route) in &self.routes.clone() {
-                let namespace = route
-                    .rules
-                    .first()
-                    .and_then(|rule| rule.namespace.as_deref());
-                if namespace.is_some_and(|name| namespaces.contains(name))
-                    || route.parents.iter().any(|parent| parents.contains(parent))
-                    || !key.mesh.is_empty() && parents.iter().any(|parent| parent.mesh == key.mesh)
-                {
-                    self.put_route(key, Some(&route.resource), &mut affected);
-                }
-            }
+        affected.parents = self.put_parents(parents, &namespaces);
+        for route in self.routes_of(&affected.parents, &namespaces) {
+            self.put_route(&route.resource.key, Some(&route.resource), &mut affected);
         }
         for (key, resource) in routes {
             self.put_route(&key, resource.as_ref(), &mut affected);
         }
-        if targets
-            .iter()
-            .any(|target| PARENT_KINDS.contains(&target.kind.as_str()))
-        {
-            for (key, route) in &self.routes {
-                let mut listeners = route.matches.iter().map(|entry| &entry.listener);
-                if listeners.any(|listener| {
-                    targets.contains(&listener.owner) || targets.contains(&listener.gateway)
-                }) {
-                    affected.routes.insert(key.clone());
-                }
-            }
-        }
+        affected.routes.extend(self.routes_on(&targets));
         affected.routes.extend(targets);
         affected
     }
@@ -229,21 +211,23 @@ impl ProtectionIndex {
         changed
     }
 
-    /// Returns the parents whose listeners have changed, by the keys that they were written with.
+    /// Returns the parents whose listeners have changed.
     fn put_parents(
         &mut self,
         mut parents: Vec<(ResourceKey, Option<Arc<Resource>>)>,
-        has_namespaces: bool,
+        namespaces: &BTreeSet<&str>,
     ) -> BTreeSet<ResourceKey> {
-        if has_namespaces
-            || parents
-                .iter()
-                .any(|(key, _)| key.kind.as_str() == "Gateway")
-        {
-            let sets = self
-                .parents
-                .iter()
-                .filter(|(key, _)| key.kind.as_str() == "ListenerSet");
+        let has_gateway = parents
+            .iter()
+            .any(|(key, _)| key.kind.as_str() == "Gateway");
+        if has_gateway || !namespaces.is_empty() {
+            let sets = self.parents.iter().filter(|(key, _)| {
+                let namespace = api::original_name("ListenerSet", &key.name)
+                    .rsplit('.')
+                    .next();
+                key.kind.as_str() == "ListenerSet"
+                    && (has_gateway || namespace.is_some_and(|name| namespaces.contains(name)))
+            });
             parents.extend(sets.map(|(key, parent)| (key.clone(), Some(parent.resource.clone()))));
         }
         // This puts Gateways before their ListenerSets, and keeps the new version of each.
@@ -280,12 +264,7 @@ impl ProtectionIndex {
                 all.push(listener);
                 all.sort_by_key(|listener| (listener.precedence, listener.owner.clone()));
             }
-            let kind = key.kind.as_str();
-            changed.insert(ResourceKey::new(
-                kind,
-                &key.mesh,
-                api::original_name(kind, &key.name),
-            ));
+            changed.insert(key);
         }
         changed
     }
@@ -298,6 +277,7 @@ impl ProtectionIndex {
     ) {
         let new = resource.map(|stored| Arc::new(Route::new(stored, self)));
         let old = set(&mut self.routes, key, new.clone());
+        self.link_route(key, old.as_deref(), new.as_deref());
         if old
             .as_ref()
             .zip(new.as_ref())

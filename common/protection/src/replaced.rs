@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use torii_resource::ResourceKey;
 use torii_resource::edge::{GatewayPort, Requests};
 use torii_resource::gateway_api::original_name;
 use torii_resource::tags::Tags;
 
-use crate::index::ProtectionIndex;
 use crate::listener::{Listener, Selection};
 use crate::loss::{Loss, LossCause, missing_checks};
 use crate::retain::Served;
@@ -17,17 +17,25 @@ use crate::route::RouteMatch;
 use crate::search::{Search, TooComplex};
 
 impl Search<'_> {
-    /// Compares each new listener with the ports that it may replace. `matches` has those of the new listeners.
+    /// Compares each new listener of `parents` with the ports that it may replace. `matches` has those of
+    /// the new listeners.
     pub(crate) fn follow_replaced_ports(
         &self,
+        parents: &BTreeSet<ResourceKey>,
         matches: &[&RouteMatch],
         losses: &mut BTreeSet<Loss>,
     ) -> Result<(), TooComplex> {
-        for new in listeners(self.after) {
+        let candidates = self.before.port_listeners();
+        let changed = parents.iter().filter_map(|key| self.after.parents.get(key));
+        for new in changed
+            .flat_map(|parent| &parent.listeners)
+            .map(|listener| &**listener)
+        {
             if self.before.listener_for(&new.port, &new.hostname).is_some() {
                 continue;
             }
-            let ports: BTreeSet<&GatewayPort> = listeners(self.before)
+            let ports: BTreeSet<&GatewayPort> = candidates
+                .iter()
                 .filter(|old| self.may_replace(new, old))
                 .map(|old| &*old.port)
                 .collect();
@@ -124,14 +132,6 @@ impl Search<'_> {
         }
         Ok(())
     }
-}
-
-fn listeners(index: &ProtectionIndex) -> impl Iterator<Item = &Listener> {
-    index
-        .parents
-        .values()
-        .flat_map(|parent| &parent.listeners)
-        .map(|listener| &**listener)
 }
 
 fn on_port(requests: &Requests, port: &GatewayPort) -> Requests {

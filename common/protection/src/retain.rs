@@ -76,9 +76,9 @@ pub fn decide(
     for entry in &new {
         decision.is_incomplete |= search.follow_new(entry, &mut found).is_err();
     }
-    if affected.has_listeners {
+    if !affected.parents.is_empty() {
         decision.is_incomplete |= search
-            .follow_replaced_ports(&new, &mut found.losses)
+            .follow_replaced_ports(&affected.parents, &new, &mut found.losses)
             .is_err();
     }
     decision.losses = found.losses;
@@ -179,7 +179,7 @@ fn retaining_policies(
     hostnames: &BTreeSet<&str>,
 ) -> Vec<ResourceKey> {
     let mut policies = Vec::new();
-    if affected.routes.is_empty() && affected.policies.is_empty() && !affected.has_listeners {
+    if affected.routes.is_empty() && affected.policies.is_empty() && affected.parents.is_empty() {
         return policies;
     }
     let has_wildcard = hostnames.first().is_some_and(|name| name.starts_with('*'));
@@ -191,7 +191,8 @@ fn retaining_policies(
                 || hostname.starts_with('*')
                 || hostnames.contains(hostname)
         });
-        if is_near || affected.has_listeners || affected.policies.contains(&retained.policy()) {
+        if is_near || !affected.parents.is_empty() || affected.policies.contains(&retained.policy())
+        {
             policies.push(retained.policy());
         }
     }
