@@ -15,6 +15,7 @@ mod kuma_proxies;
 mod kuma_queries;
 mod latency;
 mod mesh_placement;
+mod placement_cache;
 mod preview;
 mod query_stream;
 mod recovery;

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use torii_core::{KindName, Resource, ResourceKey, Revision};
 
+use crate::ResourceChange;
 use crate::error::Error;
 use crate::state::audit::AuditLog;
 use crate::state::command::{Committed, IdempotencyKey};
@@ -136,6 +137,21 @@ impl View {
         let state = Arc::make_mut(&mut self.0);
         state.resources.put(resource);
         apply::update_metadata(state, metadata);
+    }
+
+    /// Returns a view whose resources have these changes. As with [`Self::overlay`], the revision stays
+    /// the same.
+    #[must_use]
+    pub fn with_changes(&self, changes: &[ResourceChange]) -> Self {
+        let mut state = State::clone(&self.0);
+        for change in changes {
+            if let Some(resource) = &change.after {
+                state.resources.put(Arc::clone(resource));
+            } else {
+                state.resources.remove(&change.key);
+            }
+        }
+        Self::new(state)
     }
 
     /// Returns the audit log.

@@ -15,21 +15,26 @@
 //! Only objects of the global control plane count, so a zone cannot ask for a certificate.
 
 mod edge;
+mod graph;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use imbl::OrdMap;
 use serde::Deserialize;
 
+use torii_resource::edge::{ROUTES_WITH_FILTERS, filter_references, policy_kind};
 use torii_resource::gateway_api::{
-    EDGE_KINDS, GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef,
+    self, EDGE_KINDS, GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef,
     ReferenceGrant, SourceMeta,
 };
 use torii_resource::kinds::Mesh;
+use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
-use torii_resource::{JsonKind, Resource, ResourceKey, ZoneSelection};
+use torii_resource::{JsonKind as _, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
-use edge::EdgePlacement;
+use graph::{Ancestor, Graph, Link, Node};
 
 /// The zones of one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,62 +56,237 @@ impl GatewayZones {
     }
 }
 
-/// What decides the zones of all objects. It changes only with routes that have a policy.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The zones of the MeshGateways of a mesh that does not exist.
+static NO_MESH: GatewayZones = GatewayZones {
+    selected: ZoneSelection::All,
+    mesh: None,
+};
+
+/// The objects whose zones or parents an [update](GatewayPlacement::update) may have changed, apart from
+/// those that were written.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Moved {
+    All,
+    /// Some may not exist.
+    Only(BTreeSet<ResourceKey>),
+}
+
+/// What decides the zones of all objects of one view. A clone takes constant time.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayPlacement {
-    gateways: BTreeMap<NamespacedName, GatewayZones>,
+    view: View,
+    gateways: Arc<BTreeMap<NamespacedName, GatewayZones>>,
+    meshes: Arc<BTreeMap<String, GatewayZones>>,
+    /// The ReferenceGrants for Secrets.
+    grants: Arc<[(NamespacedName, ReferenceGrant)]>,
     /// The Gateway of each ListenerSet.
-    listener_sets: BTreeMap<NamespacedName, NamespacedName>,
-    /// The Gateways that use each TLSSecret.
-    secrets: BTreeMap<NamespacedName, BTreeSet<NamespacedName>>,
-    edge: EdgePlacement,
+    listener_sets: OrdMap<NamespacedName, NamespacedName>,
+    /// Without a ListenerSet, the parents of most routes need not be decoded.
+    has_listener_sets: bool,
+    graph: Graph,
 }
 
 impl GatewayPlacement {
     pub(crate) fn new(view: &View) -> Self {
-        let mut placement = Self::default();
-        let grants: Vec<_> = decode_all::<ReferenceGrant>(view).collect();
-        for resource in view.list("Gateway") {
-            let mesh = resource.label(label::MESH).unwrap_or("default");
-            let zones = GatewayZones {
-                selected: ZoneSelection::from_labels(&resource.labels),
-                mesh: mesh_zones(view, mesh),
-            };
-            placement
-                .gateways
-                .insert(SourceMeta::of(resource).name, zones);
-        }
-        for (name, gateway) in decode_all::<Gateway>(view) {
-            let backend = gateway.tls.as_ref().and_then(|tls| tls.backend.as_ref());
-            let client = backend.and_then(|backend| backend.client_certificate_ref.as_ref());
-            let references = certificates(&gateway.listeners).chain(client);
-            placement.add_secrets(&name, "Gateway", &name, references, &grants);
-        }
-        for (name, set) in decode_all::<ListenerSet>(view) {
-            if let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) {
-                let references = certificates(&set.listeners);
-                placement.add_secrets(&gateway, "ListenerSet", &name, references, &grants);
-                placement.listener_sets.insert(name, gateway);
+        let mut placement = Self {
+            view: view.clone(),
+            grants: view
+                .list("ReferenceGrant")
+                .filter_map(secret_grant)
+                .collect(),
+            has_listener_sets: view.list("ListenerSet").next().is_some(),
+            ..Self::default()
+        };
+        placement.read_zones();
+        for resource in view.iter() {
+            placement.put_listener_set(resource, true);
+            for link in placement.links(resource) {
+                placement.graph.count(&link, true);
             }
         }
-        placement.edge = EdgePlacement::new(view, &placement);
         placement
     }
 
-    /// Returns whether a change to a resource of this kind can change the placement. See also
-    /// [`Self::policies_depend_on`].
-    pub(crate) fn depends_on(kind: &str) -> bool {
-        ["Gateway", "ListenerSet", "ReferenceGrant", "Mesh"].contains(&kind)
+    pub(crate) const fn view(&self) -> &View {
+        &self.view
     }
 
-    fn add_secrets<'a>(
-        &mut self,
+    /// Moves on to a view that differs only in the `changed` resources.
+    pub(crate) fn update(&mut self, view: &View, changed: &BTreeSet<&ResourceKey>) -> Moved {
+        let old = self.clone();
+        let has_secret_grant = changed
+            .iter()
+            .filter(|key| key.kind.as_str() == "ReferenceGrant")
+            .flat_map(|key| [old.view.get(key), view.get(key)])
+            .any(|grant| grant.and_then(secret_grant).is_some());
+        if has_secret_grant || !self.has_listener_sets && view.list("ListenerSet").next().is_some()
+        {
+            *self = Self::new(view);
+            return Moved::All;
+        }
+        self.view = view.clone();
+        let mut moved = Vec::new();
+        let mut targets = BTreeSet::new();
+        for key in changed {
+            let before = old.view.get(key);
+            let after = view.get(key);
+            if let Some(resource) = before {
+                self.put_listener_set(resource, false);
+            }
+            if let Some(resource) = after {
+                self.put_listener_set(resource, true);
+            }
+            let old_links = before
+                .map(|resource| self.links(resource))
+                .unwrap_or_default();
+            let new_links = after
+                .map(|resource| self.links(resource))
+                .unwrap_or_default();
+            for link in old_links.symmetric_difference(&new_links) {
+                if self.graph.count(link, new_links.contains(link)) {
+                    moved.push(link.0.clone());
+                    if let Node::Target(target) = &link.1 {
+                        targets.insert(target.clone());
+                    }
+                }
+            }
+        }
+        let mut moves_all = targets
+            .iter()
+            .any(|key| old.is_protected(key) != self.is_protected(key));
+        for &key in changed {
+            let dependents = self.graph.dependents(&Node::Target(key.clone()));
+            let is_parent = key.kind.as_str() == "ListenerSet";
+            if (is_parent || !dependents.is_empty())
+                && old.target_ancestors(key) != self.target_ancestors(key)
+            {
+                moved.push(Node::Target(key.clone()));
+                moves_all |= old.is_protected(key) != self.is_protected(key);
+            }
+            if key.kind.as_str() == "Mesh"
+                && mesh_zones(&old.view, &key.name) != mesh_zones(view, &key.name)
+            {
+                moves_all |= EDGE_KINDS
+                    .iter()
+                    .any(|kind| view.list(kind).next().is_some());
+            }
+        }
+        if changed
+            .iter()
+            .any(|key| matches!(key.kind.as_str(), "Gateway" | "Mesh"))
+        {
+            self.read_zones();
+            moves_all |= self.gateways != old.gateways;
+        }
+        if moves_all {
+            Moved::All
+        } else {
+            Moved::Only(self.graph.with_dependents(moved))
+        }
+    }
+
+    fn read_zones(&mut self) {
+        let view = &self.view;
+        let gateways = view.list("Gateway").map(|gateway| {
+            let zones = GatewayZones {
+                selected: ZoneSelection::from_labels(&gateway.labels),
+                mesh: mesh_zones(view, gateway.label(label::MESH).unwrap_or("default")),
+            };
+            (SourceMeta::of(gateway).name, zones)
+        });
+        self.gateways = Arc::new(gateways.collect());
+        let meshes = view.list("Mesh").map(|mesh| {
+            let zones = GatewayZones {
+                selected: ZoneSelection::All,
+                mesh: mesh_zones(view, &mesh.key.name),
+            };
+            (mesh.key.name.clone(), zones)
+        });
+        self.meshes = Arc::new(meshes.collect());
+    }
+
+    fn put_listener_set(&mut self, resource: &Resource, is_present: bool) {
+        if resource.key.kind.as_str() != "ListenerSet" {
+            return;
+        }
+        let name = SourceMeta::of(resource).name;
+        if is_present
+            && let Ok(set) = ListenerSet::decode(&resource.spec)
+            && let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace)
+        {
+            self.listener_sets.insert(name, gateway);
+        } else {
+            self.listener_sets.remove(&name);
+        }
+    }
+
+    /// Returns the links that a resource of any kind makes.
+    fn links(&self, resource: &Resource) -> BTreeSet<Link> {
+        match resource.key.kind.as_str() {
+            "Gateway" => {
+                let name = SourceMeta::of(resource).name;
+                let gateway = Gateway::decode(&resource.spec).unwrap_or_default();
+                let backend = gateway.tls.as_ref().and_then(|tls| tls.backend.as_ref());
+                let client = backend.and_then(|backend| backend.client_certificate_ref.as_ref());
+                self.secret_links(
+                    &name,
+                    "Gateway",
+                    &name,
+                    certificates(&gateway.listeners).chain(client),
+                )
+            }
+            "ListenerSet" => {
+                let name = SourceMeta::of(resource).name;
+                let set = ListenerSet::decode(&resource.spec).unwrap_or_default();
+                let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) else {
+                    return BTreeSet::new();
+                };
+                self.secret_links(&gateway, "ListenerSet", &name, certificates(&set.listeners))
+            }
+            "ACMECertificate" => edge::certificate_links(resource),
+            "RetainedMatches" => edge::retained_links(resource),
+            kind if has_parents(kind) && gateway_api::is_kind(kind) => self.route_links(resource),
+            kind if policy_kind(kind).is_some() => edge::policy_links(resource),
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// A route has no link to a Gateway, because all objects move when one does.
+    fn route_links(&self, route: &Resource) -> BTreeSet<Link> {
+        let mut links = BTreeSet::new();
+        let policies = if ROUTES_WITH_FILTERS.contains(&route.key.kind.as_str()) {
+            filter_references(route)
+        } else {
+            BTreeSet::new()
+        };
+        if policies.is_empty() && !self.has_listener_sets {
+            return links;
+        }
+        let namespace = SourceMeta::of(route).name.namespace;
+        for reference in parent_refs(route) {
+            let Some((kind @ ("Gateway" | "ListenerSet"), name)) = reference.target(&namespace)
+            else {
+                continue;
+            };
+            let parent = Node::Target(ResourceKey::new(kind, "", &name.resource_name()));
+            for policy in &policies {
+                links.insert((Node::Object(policy.clone()), parent.clone()));
+            }
+            if kind == "ListenerSet" {
+                links.insert((Node::Target(route.key.clone()), parent));
+            }
+        }
+        links
+    }
+
+    fn secret_links<'a>(
+        &self,
         gateway: &NamespacedName,
         kind: &str,
         owner: &NamespacedName,
         references: impl Iterator<Item = &'a ObjectRef>,
-        grants: &[(NamespacedName, ReferenceGrant)],
-    ) {
+    ) -> BTreeSet<Link> {
+        let mut links = BTreeSet::new();
         let is_secret = |reference: &&ObjectRef| {
             reference.group.is_empty()
                 && reference
@@ -127,13 +307,60 @@ impl GatewayPlacement {
                             && to.name.as_ref().is_none_or(|name| *name == reference.name)
                     })
             };
-            if *namespace == *owner.namespace || grants.iter().any(permits) {
-                let secret = NamespacedName::new(namespace, &reference.name);
-                self.secrets
-                    .entry(secret)
-                    .or_default()
-                    .insert(gateway.clone());
+            if *namespace == *owner.namespace || self.grants.iter().any(permits) {
+                let secret = Node::Secret(secret_key(namespace, &reference.name));
+                links.insert((secret, Node::Ancestor(Ancestor::Gateway(gateway.clone()))));
             }
+        }
+        links
+    }
+
+    /// Returns the ancestors of a gateway, ListenerSet or route of this control plane.
+    fn target_ancestors(&self, key: &ResourceKey) -> Vec<Ancestor> {
+        let Some(target) = self
+            .view
+            .get(key)
+            .filter(|stored| stored.label(label::ORIGIN) != Some(ORIGIN_ZONE))
+        else {
+            return Vec::new();
+        };
+        if !key.mesh.is_empty() {
+            return vec![Ancestor::Mesh(key.mesh.clone())];
+        }
+        let name = SourceMeta::of(target).name;
+        if key.kind.as_str() == "Gateway" {
+            return vec![Ancestor::Gateway(name)];
+        }
+        let parents = parent_refs(target).into_iter();
+        let found =
+            parents.filter_map(|parent| Some(self.parent(&parent, &name.namespace)?.0.clone()));
+        found.map(Ancestor::Gateway).collect()
+    }
+
+    /// Returns the zones of each ancestor of a policy, of a certificate, or of data that others read.
+    fn linked_zones(&self, key: &ResourceKey) -> Vec<&GatewayZones> {
+        let mut pending = self.graph.sources(&Node::Object(key.clone()));
+        pending.extend(self.graph.sources(&Node::Secret(key.clone())));
+        let mut ancestors = BTreeSet::new();
+        while let Some(node) = pending.pop() {
+            match node {
+                Node::Ancestor(ancestor) => {
+                    ancestors.insert(ancestor.clone());
+                }
+                Node::Target(target) => ancestors.extend(self.target_ancestors(target)),
+                Node::Secret(_) | Node::Object(_) => pending.extend(self.graph.sources(node)),
+            }
+        }
+        ancestors
+            .iter()
+            .filter_map(|ancestor| self.ancestor_zones(ancestor))
+            .collect()
+    }
+
+    fn ancestor_zones(&self, ancestor: &Ancestor) -> Option<&GatewayZones> {
+        match ancestor {
+            Ancestor::Gateway(name) => self.gateways.get(name),
+            Ancestor::Mesh(name) => Some(self.meshes.get(name).unwrap_or(&NO_MESH)),
         }
     }
 
@@ -155,26 +382,17 @@ impl GatewayPlacement {
         let name = SourceMeta::of(resource).name;
         match resource.key.kind.as_str() {
             "Gateway" => self.gateways.get(&name).into_iter().collect(),
-            "TLSSecret" => {
-                let users = self.secrets.get(&name).into_iter().flatten();
-                users
-                    .filter_map(|user| self.gateways.get(user))
-                    .chain(self.edge_zones(&resource.key))
-                    .collect()
-            }
-            "RetainedMatches" => self.retained_zones(resource),
             kind if has_parents(kind) => {
                 self.zones_of_parents(&parent_refs(resource), &name.namespace)
             }
-            kind if EDGE_KINDS.contains(&kind)
-                || ["ACMEStatus", "ConfigMapData", "OpaqueSecret"].contains(&kind) =>
-            {
-                self.edge_zones(&resource.key).collect()
+            "ACMEStatus" | "ConfigMapData" | "OpaqueSecret" | "RetainedMatches" | "TLSSecret" => {
+                self.linked_zones(&resource.key)
             }
+            kind if EDGE_KINDS.contains(&kind) => self.linked_zones(&resource.key),
             _ => self
                 .gateways
                 .values()
-                .chain(self.edge_zones(&resource.key))
+                .chain(self.linked_zones(&resource.key))
                 .collect(),
         }
     }
@@ -228,9 +446,17 @@ fn certificates(listeners: &[Listener]) -> impl Iterator<Item = &ObjectRef> {
     tls.flat_map(|tls| &tls.certificate_refs)
 }
 
-fn decode_all<K: JsonKind>(view: &View) -> impl Iterator<Item = (NamespacedName, K::Spec)> {
-    view.list(K::DESCRIPTOR.name).filter_map(|resource| {
-        let spec = K::decode(&resource.spec).ok()?;
-        Some((SourceMeta::of(resource).name, spec))
-    })
+fn secret_key(namespace: &str, name: &str) -> ResourceKey {
+    ResourceKey::new(
+        "TLSSecret",
+        "",
+        &NamespacedName::new(namespace, name).resource_name(),
+    )
+}
+
+/// Decodes a ReferenceGrant, if it grants Secrets.
+fn secret_grant(resource: &Arc<Resource>) -> Option<(NamespacedName, ReferenceGrant)> {
+    let grant = ReferenceGrant::decode(&resource.spec).ok()?;
+    let has_secret = grant.to.iter().any(|to| &*to.kind == "Secret");
+    has_secret.then(|| (SourceMeta::of(resource).name, grant))
 }

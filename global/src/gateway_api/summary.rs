@@ -18,7 +18,7 @@ use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
 use torii_resource::{Interner, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
-use super::placement::{GatewayPlacement, GatewayZones, has_parents, parent_refs};
+use super::placement::{GatewayPlacement, GatewayZones, Moved, has_parents, parent_refs};
 use super::sum::{self, Freshness, ZoneAnswer};
 
 const NO_PARENT: &str = "no parent is a Gateway of the global control plane, so no zone receives it. Apply the Gateway there, or correct the reference";
@@ -90,7 +90,12 @@ impl Summary {
     pub(super) fn update(&mut self, view: View, zones: BTreeMap<String, ZoneObjects>) {
         // `None` means that any resource may have changed.
         let changed = self.view.as_ref().and_then(|old| view.changed_since(old));
-        let placement_changed = self.update_placement(&view, changed.as_ref());
+        let moved = if let Some(keys) = &changed {
+            self.placement.update(&view, keys)
+        } else {
+            self.placement = GatewayPlacement::new(&view);
+            Moved::All
+        };
         let changed_objects = self.changed_objects(&view, changed);
 
         // A zone may have caught up with an object without changing its report on it.
@@ -105,13 +110,17 @@ impl Summary {
                 dirty.insert(self.insert(resource));
             }
         }
-        if placement_changed || affects_all_objects(&self.zones, &zones) {
-            dirty.extend(self.objects.keys().cloned());
-        } else {
+        if let Moved::Only(keys) = moved
+            && !affects_all_objects(&self.zones, &zones)
+        {
+            let stored = keys.iter().filter_map(|key| view.get(key));
+            dirty.extend(stored.map(|resource| global_id(&SourceMeta::of(resource))));
             for (before, after) in self.zones.values().zip(zones.values()) {
                 let changes = changed_entries(&before.objects.statuses, &after.objects.statuses);
                 dirty.extend(changes.map(|(id, _)| id.clone()));
             }
+        } else {
+            dirty.extend(self.objects.keys().cloned());
         }
 
         self.view = Some(view);
@@ -120,23 +129,6 @@ impl Summary {
             self.update_report(&id);
             self.recompute(id);
         }
-    }
-
-    /// Recomputes the placement if it depends on a `changed` resource. Returns whether it differs.
-    fn update_placement(&mut self, view: &View, changed: Option<&BTreeSet<&ResourceKey>>) -> bool {
-        let may_differ = changed.is_none_or(|keys| {
-            keys.iter().any(|key| {
-                let before = self.view.as_ref().and_then(|old| old.get(key));
-                let [before, after] = [before, view.get(key)].map(|own| own.map(Arc::as_ref));
-                GatewayPlacement::depends_on(key.kind.as_str())
-                    || self.placement.policies_depend_on(key, before, after)
-            })
-        });
-        if !may_differ {
-            return false;
-        }
-        let before = std::mem::replace(&mut self.placement, GatewayPlacement::new(view));
-        before != self.placement
     }
 
     /// Returns the keys of the Gateway API objects that may have been written or deleted.

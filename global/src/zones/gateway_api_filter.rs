@@ -11,14 +11,21 @@ use torii_resource::{KindName, Resource, gateway_api};
 use torii_store::{Batch, View};
 
 use super::encode::scope;
+use super::placement_cache::PlacementCache;
 use super::view_index::{ObjectGroup, ViewIndex};
-use crate::gateway_api::placement::GatewayPlacement;
+use crate::gateway_api::placement::{GatewayPlacement, Moved};
 
-/// The placement as of a zone's last full snapshot.
+/// The placement as of the last batch that a zone was sent.
 #[derive(Clone, Debug)]
 pub(super) struct GatewayApiFilter {
     zone: String,
+    variant: Variant,
     placement: Arc<GatewayPlacement>,
+    placements: PlacementCache,
+    /// Whether that batch changed the placement.
+    pub(super) has_changed: bool,
+    /// The objects that it did not write but moved, each with whether the zone now receives it.
+    moved: Vec<(Arc<Resource>, bool)>,
     /// What the zone would serve without its policies. Empty for a Torii zone.
     unenforceable: BTreeMap<KindName, BTreeSet<WireKey>>,
     /// The kinds of which the zone lacks an object. For the others, it uses the entries that all zones
@@ -28,9 +35,15 @@ pub(super) struct GatewayApiFilter {
 
 impl GatewayApiFilter {
     pub(super) fn for_zone(zone: &str, variant: Variant, index: &ViewIndex) -> Self {
-        let (view, placement) = (&index.view, Arc::clone(index.placement()));
+        let view = &index.view;
+        let placement = index.placement();
         let mut unenforceable = BTreeMap::<_, BTreeSet<_>>::new();
-        for key in placement.protected().iter().filter(|_| !variant.is_torii()) {
+        let protected = if variant.is_torii() {
+            BTreeSet::new()
+        } else {
+            placement.protected()
+        };
+        for key in protected {
             let sent = view.get(key).and_then(|stored| scope(variant).key(stored));
             unenforceable
                 .entry(key.kind.clone())
@@ -39,24 +52,38 @@ impl GatewayApiFilter {
         }
         Self {
             zone: zone.to_owned(),
-            placement,
+            variant,
+            placement: Arc::clone(placement),
+            placements: index.placements.clone(),
+            has_changed: false,
+            moved: Vec::new(),
             unenforceable,
             incomplete: BTreeSet::new(),
         }
     }
 
-    /// Returns whether the zone needs a new full snapshot. `view` must include the batch.
-    pub(super) fn is_invalidated_by(&self, batch: &Batch, view: &View) -> bool {
-        let mut kinds = batch.changes.iter().map(|change| change.key.kind.as_str());
-        let may_move_policy = batch.changes.iter().any(|change| {
-            let (before, after) = (change.before.as_deref(), change.after.as_deref());
-            self.placement
-                .policies_depend_on(&change.key, before, after)
-        });
-        // A later batch may have undone the move. This one would then send a route without its policy.
-        may_move_policy && view.revision() != batch.revision
-            || (may_move_policy || kinds.any(GatewayPlacement::depends_on))
-                && GatewayPlacement::new(view) != *self.placement
+    /// Applies the next batch. Returns whether the zone needs a new full snapshot. `view` must include the
+    /// batch.
+    pub(super) fn apply_batch(&mut self, batch: &Batch, view: &View) -> bool {
+        let step = self.placements.step(&self.placement, batch, view);
+        let before = std::mem::replace(&mut self.placement, Arc::clone(&step.placement));
+        let Moved::Only(keys) = &step.moved else {
+            return true;
+        };
+        self.has_changed = !keys.is_empty();
+        let written: BTreeSet<_> = batch.changes.iter().map(|change| &change.key).collect();
+        for key in keys {
+            if !written.contains(key)
+                && gateway_api::is_kind(key.kind.as_str())
+                && let Some(object) = before.view().get(key)
+            {
+                let is_placed = self.placement.includes(&self.zone, object);
+                if is_placed != before.includes(&self.zone, object) {
+                    self.moved.push((Arc::clone(object), is_placed));
+                }
+            }
+        }
+        false
     }
 
     /// Filters the snapshot of the view of `index`.
@@ -89,7 +116,7 @@ impl GatewayApiFilter {
         }
     }
 
-    /// Filters the changes of a batch. An object that moves to other zones is removed.
+    /// Filters the changes of a batch, and adds the objects that it moves to or from the zone.
     pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
         for (kind, changes) in &mut changed.types {
             if gateway_api::is_kind(kind.as_str()) {
@@ -118,6 +145,23 @@ impl GatewayApiFilter {
                 changed.shared.remove(kind);
             }
         }
+        let scope = scope(self.variant);
+        for (object, is_placed) in std::mem::take(&mut self.moved) {
+            if !scope.includes(&object) {
+                continue;
+            }
+            let kind = &object.key.kind;
+            let changes = changed.types.entry(kind.clone()).or_default();
+            if is_placed {
+                changes
+                    .upserts
+                    .extend(scope.change(None, Some(&object)).upserts);
+            } else {
+                changes.removals.extend(scope.key(&object));
+            }
+            self.incomplete.insert(kind.clone());
+            changed.shared.remove(kind);
+        }
     }
 }
 
@@ -127,3 +171,6 @@ fn wire_keys<'a>(resources: impl Iterator<Item = &'a Resource>) -> BTreeSet<Wire
         .filter_map(|resource| scope.key(resource))
         .collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -256,9 +256,12 @@ async fn forward_store_events(
         if let StoreEvent::Batch(batch) = &event {
             observer.latency.record_arrival(batch.revision);
             let latest = zones.store.view();
-            let rollout = rollout.as_mut().filter(|own| own.depends_on(batch));
+            let needs_snapshot = zone_view.apply_batch(batch, &latest);
+            let rollout = rollout
+                .as_mut()
+                .filter(|rollout| rollout.depends_on(batch, zone_view.has_new_placement()));
             let has_view = rollout.is_none() || latest.revision() == batch.revision;
-            if has_view && !zone_view.apply_batch(batch, &latest) {
+            if has_view && !needs_snapshot {
                 let mut changed = zones.encoder.changes(variant, &cluster_id, batch);
                 zone_view.adapt_changes(batch, &mut changed);
                 if let Some(rollout) = rollout {

@@ -28,8 +28,9 @@ pub(crate) struct ZonePreview {
 pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) -> ZonePreview {
     let scope = scope(Variant::Torii);
     let mut zone_view = ZoneView::for_zone(zone, Variant::Torii, &ViewIndex::new(before.clone()));
-    let changes_filters = zone_view.apply_batch(batch, after);
-    let types = if changes_filters {
+    let needs_snapshot = zone_view.apply_batch(batch, after);
+    let changes_filters = needs_snapshot || zone_view.has_new_placement();
+    let types = if needs_snapshot {
         difference(snapshot(zone, before), snapshot(zone, after))
     } else {
         let mut changed = PeerChanges {

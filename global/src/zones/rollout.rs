@@ -52,7 +52,10 @@ impl ZoneRolloutView {
     }
 
     /// Returns whether a batch can change the ZoneRollout.
-    pub(super) fn depends_on(&self, batch: &Batch) -> bool {
+    pub(super) fn depends_on(&self, batch: &Batch, has_new_placement: bool) -> bool {
+        if has_new_placement && self.sent.is_some() {
+            return true;
+        }
         batch.changes.iter().any(|change| {
             let (key, kind) = (&change.key, change.key.kind.as_str());
             let is_referenced = || match Staging::of(key) {

@@ -10,6 +10,7 @@ use torii_resource::{KindName, Resource, gateway_api};
 use torii_store::View;
 
 use super::ingress_filter::disabled_zones;
+use super::placement_cache::PlacementCache;
 use crate::gateway_api::placement::{GatewayPlacement, GatewayZones};
 
 /// How long an index is kept. It holds its view, and with it resources that have been deleted since.
@@ -22,6 +23,8 @@ pub(super) type ObjectGroup = (Vec<GatewayZones>, Vec<Arc<Resource>>);
 #[derive(Debug)]
 pub(super) struct ViewIndex {
     pub(super) view: View,
+    /// The placements of later views.
+    pub(super) placements: PlacementCache,
     disabled_zones: OnceLock<BTreeSet<String>>,
     by_zone: OnceLock<BTreeMap<String, Vec<Arc<Resource>>>>,
     placement: OnceLock<Arc<GatewayPlacement>>,
@@ -32,6 +35,7 @@ impl ViewIndex {
     pub(super) fn new(view: View) -> Self {
         Self {
             view,
+            placements: PlacementCache::default(),
             disabled_zones: OnceLock::new(),
             by_zone: OnceLock::new(),
             placement: OnceLock::new(),
@@ -91,24 +95,31 @@ impl ViewIndex {
 
 /// The index that a stream has last asked for. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ViewIndexCache(Arc<Mutex<Option<Arc<ViewIndex>>>>);
+pub(crate) struct ViewIndexCache {
+    latest: Arc<Mutex<Option<Arc<ViewIndex>>>>,
+    placements: PlacementCache,
+}
 
 impl ViewIndexCache {
     /// Returns the index of exactly this view.
     pub(super) fn get(&self, view: View) -> Arc<ViewIndex> {
         // Nothing panics under the lock, so poisoning can be ignored.
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         match &*cached {
             Some(index) if index.view.is_same(&view) => return Arc::clone(index),
             Some(_) => {}
             None => drop(tokio::spawn(self.clone().clear_later())),
         }
-        Arc::clone(cached.insert(Arc::new(ViewIndex::new(view))))
+        let index = ViewIndex {
+            placements: self.placements.clone(),
+            ..ViewIndex::new(view)
+        };
+        Arc::clone(cached.insert(Arc::new(index)))
     }
 
     async fn clear_later(self) {
         tokio::time::sleep(LIFETIME).await;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }
 

@@ -47,12 +47,17 @@ impl ZoneView {
         }
     }
 
-    /// Applies a batch. Returns `true` if this changes which existing resources the zone receives,
-    /// which requires a new full snapshot. `view` must include the batch.
+    /// Applies a batch. Returns `true` if the zone needs a new full snapshot.
+    /// `view` must include the batch.
     pub(super) fn apply_batch(&mut self, batch: &Batch, view: &View) -> bool {
         self.remote_zones.is_invalidated_by(batch)
-            || self.gateway_api.is_invalidated_by(batch, view)
+            || self.gateway_api.apply_batch(batch, view)
             || self.excluded.apply_batch(self.variant, batch, view)
+    }
+
+    /// Returns whether the last batch may have moved Gateway API objects between zones.
+    pub(super) const fn has_new_placement(&self) -> bool {
+        self.gateway_api.has_changed
     }
 
     /// Removes the entries that the zone does not receive from a full snapshot, and adds the

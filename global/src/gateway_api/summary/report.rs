@@ -1,5 +1,6 @@
 //! The Gateways and problems that `torii status` shows for the objects of the global control plane.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_api_types::gateway_api::{ApiObjectId, GatewayInZone, object_problems, waiting_problem};
@@ -10,17 +11,25 @@ use torii_resource::{Resource, ZoneSelection};
 use torii_store::{Batch, View};
 
 use super::{NO_MESH, NO_PARENT, Object, Summary, ZoneLink};
-use crate::gateway_api::placement::{GatewayPlacement, GatewayZones};
+use crate::gateway_api::placement::{GatewayPlacement, GatewayZones, Moved};
 use crate::gateway_api::sum::{self, Freshness, ZoneAnswer};
 
 /// Returns the problems that a change adds and that no zone can find: missing parents and targets.
 pub(crate) fn added_problems(before: &View, after: &View, batch: &Batch) -> Vec<ReportedProblem> {
-    let [mut old, mut new] = [before, after].map(|view| Summary {
-        placement: GatewayPlacement::new(view),
+    let mut old = Summary {
+        placement: GatewayPlacement::new(before),
         ..Summary::default()
-    });
-    let changed = (old.placement == new.placement)
-        .then(|| batch.changes.iter().map(|change| &change.key).collect());
+    };
+    let mut new = Summary {
+        placement: old.placement.clone(),
+        ..Summary::default()
+    };
+    let written: BTreeSet<_> = batch.changes.iter().map(|change| &change.key).collect();
+    let moved = new.placement.update(after, &written);
+    let changed = match &moved {
+        Moved::All => None,
+        Moved::Only(keys) => Some(keys.iter().chain(written).collect()),
+    };
     let mut added = Vec::new();
     for key in new.changed_objects(after, changed) {
         let mut problems = new.own_problems(after.get(&key));

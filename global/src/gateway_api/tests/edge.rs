@@ -8,6 +8,7 @@ use torii_resource::http_match::{HttpMatch, PathMatch};
 use torii_resource::kinds::MeshGateway;
 
 use super::*;
+use crate::gateway_api::placement::Moved;
 
 async fn with_two_gateways() -> Fixture {
     let global = Fixture::new().await;
@@ -78,31 +79,18 @@ async fn policies_and_their_data_reach_only_the_zones_of_their_targets() {
     );
     assert_eq!(global.placed("north"), [""; 0]);
 
-    // Only a route that has a policy makes a zone compute the placement again.
-    let view = global.summed.store.view();
-    let placement = GatewayPlacement::new(&view);
-    let route = |name| &**view.get(&ResourceKey::new("HTTPRoute", "", name)).unwrap();
-    let (targeted, naming) = (route("a.shop"), route("b.shop"));
-    let moves = |name, before, after| {
-        placement.policies_depend_on(&ResourceKey::new("HTTPRoute", "", name), before, after)
-    };
-    assert!(moves("gone.shop", None, Some(targeted)) && moves("b.shop", Some(naming), None));
-    assert!(
-        !moves("a.shop", Some(targeted), Some(targeted))
-            && !moves("new.shop", None, Some(targeted))
-    );
     global.summed.store.shutdown().await;
 }
 
 #[tokio::test]
-async fn retained_matches_change_the_placement_only_beyond_the_targets() {
-    for (gateway, zone, moves) in [("edge.shop", "east", false), ("other.shop", "west", true)] {
+async fn retained_matches_bring_their_policy_to_their_gateway() {
+    for (gateway, zone) in [("edge.shop", "east"), ("other.shop", "west")] {
         let global = with_two_gateways().await;
         let policy = json!({ "targetRefs": target("Gateway", "edge") });
         global
             .create("BodyLimitPolicy", "small.shop", None, policy)
             .await;
-        let before = GatewayPlacement::new(&global.summed.store.view());
+        let mut placement = GatewayPlacement::new(&global.summed.store.view());
 
         let matcher = HttpMatch {
             path: PathMatch::Prefix("/old".to_owned()),
@@ -128,16 +116,19 @@ async fn retained_matches_change_the_placement_only_beyond_the_targets() {
         assert!(global.placed(zone).contains(&"small.shop".to_owned()));
 
         let view = global.summed.store.view();
-        let after = GatewayPlacement::new(&view);
         let key = ResourceKey::new("RetainedMatches", "", "lost.shop");
         let stored = &**view.get(&key).unwrap();
+        let moved = [
+            key.clone(),
+            ResourceKey::new("BodyLimitPolicy", "", "small.shop"),
+        ];
+        assert_eq!(
+            placement.update(&view, &[&key].into()),
+            Moved::Only(moved.into())
+        );
         for other in ["east", "west"] {
-            assert_eq!(after.includes(other, stored), other == zone);
+            assert_eq!(placement.includes(other, stored), other == zone);
         }
-        assert_eq!(before != after, moves);
-        assert_eq!(before.policies_depend_on(&key, None, Some(stored)), moves);
-        assert_eq!(after.policies_depend_on(&key, Some(stored), None), moves);
-        assert!(!after.policies_depend_on(&key, Some(stored), Some(stored)));
         global.summed.store.shutdown().await;
     }
 }
