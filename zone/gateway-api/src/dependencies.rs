@@ -18,8 +18,6 @@ pub(crate) enum ResolverInput {
     Object(&'static str, NamespacedName),
     /// The ReferenceGrants in a namespace.
     Grants(Arc<str>),
-    /// The ListenerSets that refer to a Gateway.
-    ListenerSets(NamespacedName),
     /// The resolved listeners of a Gateway or ListenerSet.
     Parent(&'static str, NamespacedName),
     /// The resolved BackendTLSPolicies of a Service.

@@ -4,6 +4,7 @@
 
 pub(crate) mod acme;
 mod authentication;
+pub(crate) mod challenges;
 mod client_traffic;
 pub(crate) mod closed;
 pub(crate) mod compile;

@@ -1,4 +1,4 @@
-//! Resolves a Gateway and its ListenerSets, without their routes.
+//! Resolves one Gateway or ListenerSet, without its routes.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use torii_resource::gateway_api::status::{
 };
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 
-use crate::dependencies::ResolverInput;
-use crate::listener::{AttachmentRules, CheckedListener, PortClaims, mark_overlaps};
+use crate::claims::PortClaims;
+use crate::listener::{AttachmentRules, CheckedListener};
 use crate::model::ResolvedCertificate;
-use crate::objects::{ApiObject, ConfiguredClass, MeshedGateway};
+use crate::objects::{ApiObject, ApiObjects, ConfiguredClass, MeshedGateway};
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
 
 /// A Gateway or ListenerSet as routes see it.
@@ -27,36 +27,132 @@ pub(crate) struct RouteParent {
     pub(crate) listeners: Option<Vec<AttachmentRules>>,
 }
 
+/// What an object with listeners is to its Gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OwnerRole {
+    Gateway,
+    ListenerSet,
+    /// A global Gateway whose name the zone's own one has.
+    Shadowed,
+}
+
+/// Identifies a Gateway or ListenerSet. Those of one Gateway sort in order of precedence.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct OwnerId {
+    pub(crate) role: OwnerRole,
+    precedence: (i64, String, bool),
+    pub(crate) key: ResourceKey,
+    pub(crate) gateway: NamespacedName,
+}
+
+impl OwnerId {
+    /// Returns `None` unless the object and its Gateway exist.
+    pub(crate) fn of(key: &ResourceKey, objects: &ApiObjects) -> Option<Self> {
+        let id = |role, meta: &SourceMeta, gateway| Self {
+            role,
+            precedence: meta.precedence(),
+            key: key.clone(),
+            gateway,
+        };
+        if let Some(gateway) = objects.gateways.get(key) {
+            let name = &gateway.meta.name;
+            let role = if objects.gateways.find(name, true)?.meta.key == *key {
+                OwnerRole::Gateway
+            } else {
+                OwnerRole::Shadowed
+            };
+            return Some(id(role, &gateway.meta, name.clone()));
+        }
+        let set = objects.listener_sets.get(key)?;
+        let ("Gateway", name) = set.spec.parent_ref.target(&set.meta.name.namespace)? else {
+            return None;
+        };
+        let gateway = objects.gateways.find(&name, true)?;
+        Some(id(
+            OwnerRole::ListenerSet,
+            &set.meta,
+            gateway.meta.name.clone(),
+        ))
+    }
+}
+
 /// A Gateway or ListenerSet with its listeners.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct ListenerOwner {
+    pub(crate) id: Arc<OwnerId>,
     pub(crate) kind: &'static str,
     pub(crate) meta: SourceMeta,
+    pub(crate) parent: Arc<RouteParent>,
     /// Empty if the object is rejected as a whole, unless its hostnames must stay closed.
     pub(crate) listeners: Vec<CheckedListener>,
-    pub(crate) is_rejected: bool,
+    /// Only a Gateway has one.
+    pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
     is_accepted: bool,
     conditions: Vec<ApiCondition>,
 }
 
 impl ListenerOwner {
-    fn rejected<T>(object: &ApiObject<T>, why: &ApiFailure) -> Self {
-        Self {
-            kind: object.resource.kind,
-            meta: object.meta.clone(),
+    /// Returns `None` unless the object and its Gateway exist. See [`PortClaims::mark_conflicts`] for `claims`.
+    pub(crate) fn resolve(
+        id: &Arc<OwnerId>,
+        claims: &PortClaims,
+        reader: &mut ObjectReader<'_>,
+    ) -> Option<Self> {
+        let objects = reader.objects;
+        let name = &id.gateway;
+        let gateway = &**objects.gateways.find(name, true)?;
+        let class = find_class(gateway, reader);
+        let set = objects.listener_sets.get(&id.key);
+        let meta = match set {
+            Some(set) => &set.meta,
+            None => &objects.gateways.get(&id.key)?.meta,
+        };
+        let mut owner = Self {
+            id: Arc::clone(id),
+            kind: set.map_or(gateway.resource.kind, |set| set.resource.kind),
+            meta: meta.clone(),
+            parent: Arc::new(RouteParent {
+                key: meta.key.clone(),
+                is_global: meta.is_global,
+                gateway: name.clone(),
+                mesh: gateway.spec.mesh.clone(),
+                allows_external_name: matches!(class, Ok(Some(class)) if class.allows_external_name),
+                listeners: None,
+            }),
             listeners: Vec::new(),
-            is_rejected: true,
+            client_certificate: None,
             is_accepted: false,
-            conditions: vec![why.condition(ACCEPTED), why.condition(PROGRAMMED)],
+            conditions: Vec::new(),
+        };
+        let rejection = class
+            .err()
+            .or_else(|| Some(ApiFailure::new("Invalid", gateway.unknown.in_object()?)));
+        if let Some(set) = set {
+            if rejection.is_some() || meta.is_global && !gateway.meta.is_global {
+                let message = format!("Gateway {name} is not accepted");
+                owner.reject(&ApiFailure::new("ParentNotAccepted", message));
+            } else {
+                owner.resolve_set(set, gateway, claims, reader);
+            }
+        } else if id.role == OwnerRole::Shadowed {
+            let message =
+                format!("the zone has its own Gateway {name}: rename or delete one of the two");
+            owner.reject(&ApiFailure::new("NameTaken", message));
+        } else if let Some(why) = rejection {
+            owner.reject(&why);
+        } else {
+            owner.resolve_gateway(gateway, claims, reader);
         }
+        Some(owner)
     }
 
-    /// Accepts an object if any of its listeners is valid.
-    fn new<T>(
-        object: &ApiObject<T>,
-        listeners: Vec<CheckedListener>,
-        is_valid: fn(&CheckedListener) -> bool,
-    ) -> Self {
+    fn reject(&mut self, why: &ApiFailure) {
+        self.conditions = vec![why.condition(ACCEPTED), why.condition(PROGRAMMED)];
+    }
+
+    /// Lets routes attach, and accepts the object if any of its listeners is valid.
+    fn accept(&mut self, is_valid: fn(&CheckedListener) -> bool) {
+        let listeners = &self.listeners;
         let invalid = listeners.iter().filter(|listener| !is_valid(listener));
         let invalid: Vec<_> = invalid.map(|listener| &*listener.rules.name).collect();
         let is_accepted = invalid.len() < listeners.len();
@@ -70,137 +166,64 @@ impl ListenerOwner {
             ApiCondition::new(ACCEPTED, is_accepted, "ListenersNotValid", &message)
         }];
         if !is_accepted {
-            let reason = match object.resource.kind {
+            let reason = match self.kind {
                 "Gateway" => "Invalid",
                 _ => "ListenersNotValid",
             };
             conditions.push(ApiCondition::new(PROGRAMMED, false, reason, message));
         }
-        Self {
-            kind: object.resource.kind,
-            meta: object.meta.clone(),
-            listeners,
-            is_rejected: false,
-            is_accepted,
-            conditions,
-        }
+        let rules = listeners.iter().map(|listener| listener.rules.clone());
+        Arc::make_mut(&mut self.parent).listeners = Some(rules.collect());
+        self.is_accepted = is_accepted;
+        self.conditions = conditions;
     }
 
-    pub(crate) fn status(&self, listeners: Vec<ListenerStatus>) -> ObjectStatus {
-        ObjectStatus {
-            observed_generation: self.meta.generation,
-            conditions: self.conditions.clone(),
-            listeners,
-            ..ObjectStatus::default()
-        }
-    }
-}
-
-/// All Gateways with one name, and the ListenerSets that refer to it.
-#[derive(Clone, Debug)]
-pub(crate) struct GatewayListeners {
-    pub(crate) gateway: Arc<ApiObject<MeshedGateway>>,
-    /// The Gateway that is served, then the ListenerSets in order of precedence, then other
-    /// Gateways with the name.
-    pub(crate) owners: Vec<ListenerOwner>,
-    pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
-    pub(crate) allows_external_name: bool,
-}
-
-impl GatewayListeners {
-    /// Returns `None` if no Gateway has this name.
-    pub(crate) fn resolve(name: &NamespacedName, reader: &mut ObjectReader<'_>) -> Option<Self> {
-        let objects = reader.objects;
-        let gateway = objects.gateways.find(name, true)?;
-        let mut claims = PortClaims::default();
-        let class = find_class(gateway, reader);
-        let mut resolved = Self {
-            allows_external_name: matches!(class, Ok(Some(class)) if class.allows_external_name),
-            gateway: gateway.clone(),
-            owners: Vec::new(),
-            client_certificate: None,
-        };
-        let own = match (class, gateway.unknown.in_object()) {
-            (Err(why), _) => ListenerOwner::rejected(gateway, &why),
-            (Ok(_), Some(cause)) => {
-                ListenerOwner::rejected(gateway, &ApiFailure::new("Invalid", cause))
-            }
-            (Ok(_), None) => resolved.resolve_own(&mut claims, reader),
-        };
-        let is_rejected = own.is_rejected;
-        resolved.owners.push(own);
-
-        reader
-            .inputs
-            .insert(ResolverInput::ListenerSets(name.clone()));
-        let keys = objects.sets_by_gateway.get(name);
-        let mut sets: Vec<_> = keys
-            .filter_map(|key| objects.listener_sets.get(key))
-            .collect();
-        sets.sort_by_cached_key(|set| set.meta.precedence());
+    fn resolve_set(
+        &mut self,
+        set: &ApiObject<api::ListenerSet>,
+        gateway: &ApiObject<MeshedGateway>,
+        claims: &PortClaims,
+        reader: &mut ObjectReader<'_>,
+    ) {
+        let name = &gateway.meta.name;
         let allowed = gateway
             .spec
             .spec
             .allowed_listeners
             .as_ref()
             .and_then(|allowed| allowed.namespaces.as_ref());
-        for set in sets {
-            let owner = if is_rejected || set.meta.is_global && !gateway.meta.is_global {
-                let message = format!("Gateway {name} is not accepted");
-                ListenerOwner::rejected(set, &ApiFailure::new("ParentNotAccepted", message))
-            } else if !reader.selects(allowed, "None", &name.namespace, &set.meta) {
-                let message = format!(
-                    "spec.allowedListeners of Gateway {name} does not include this namespace"
-                );
-                ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
-            } else if let Some(cause) = objects.budgets.rejection(name, &set.meta.key) {
-                let why = ApiFailure::over_budget(&cause);
-                let mut owner = ListenerOwner::rejected(set, &why);
-                if cause.is_closed() {
-                    owner.listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
-                    for listener in &mut owner.listeners {
-                        listener.reject(why.clone());
-                    }
-                }
-                owner
-            } else {
-                let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
-                ListenerOwner::new(set, listeners, |listener| {
-                    listener.served().is_some() || listener.pending().is_some()
-                })
-            };
-            resolved.owners.push(owner);
+        if !reader.selects(allowed, "None", &name.namespace, &set.meta) {
+            let message =
+                format!("spec.allowedListeners of Gateway {name} does not include this namespace");
+            return self.reject(&ApiFailure::new("NotAllowed", message));
         }
-        let listeners = resolved
-            .owners
-            .iter_mut()
-            .flat_map(|owner| &mut owner.listeners);
-        mark_overlaps(listeners.collect());
-
-        let taken = ApiFailure::new(
-            "NameTaken",
-            format!("the zone has its own Gateway {name}: rename or delete one of the two"),
-        );
-        let others = objects
-            .gateways
-            .named(name)
-            .filter(|other| !Arc::ptr_eq(other, gateway));
-        resolved
-            .owners
-            .extend(others.map(|other| ListenerOwner::rejected(other, &taken)));
-        Some(resolved)
+        let over_budget = reader.objects.budgets.rejection(name, &set.meta.key);
+        if over_budget.as_ref().is_none_or(|cause| cause.is_closed()) {
+            self.listeners = check(&set.spec.listeners, set, gateway, reader);
+            claims.mark_conflicts(&self.id, &mut self.listeners);
+        }
+        if let Some(cause) = over_budget {
+            let why = ApiFailure::over_budget(&cause);
+            self.reject(&why);
+            for listener in &mut self.listeners {
+                listener.reject(why.clone());
+            }
+        } else {
+            self.accept(|listener| listener.served().is_some() || listener.pending().is_some());
+        }
     }
 
-    fn resolve_own(
+    fn resolve_gateway(
         &mut self,
-        claims: &mut PortClaims,
+        gateway: &ApiObject<MeshedGateway>,
+        claims: &PortClaims,
         reader: &mut ObjectReader<'_>,
-    ) -> ListenerOwner {
-        let gateway = &*self.gateway;
-        let (spec, tls) = (&gateway.spec.spec, gateway.spec.spec.tls.as_ref());
-        let listeners = check(&spec.listeners, gateway, gateway, claims, reader);
+    ) {
+        let tls = gateway.spec.spec.tls.as_ref();
+        self.listeners = check(&gateway.spec.spec.listeners, gateway, gateway, reader);
+        claims.mark_conflicts(&self.id, &mut self.listeners);
         // A listener that waits for its certificate is accepted, so that the Gateway gets an address.
-        let mut owner = ListenerOwner::new(gateway, listeners, CheckedListener::is_accepted);
+        self.accept(CheckedListener::is_accepted);
 
         let mut unresolved = Vec::new();
         let backend = tls.and_then(|tls| tls.backend.as_ref());
@@ -210,7 +233,7 @@ impl GatewayListeners {
             self.client_certificate = found;
             unresolved.extend(failure.map(|why| why.at("spec.tls.backend.clientCertificateRef")));
         }
-        for listener in owner
+        for listener in self
             .listeners
             .iter()
             .filter(|listener| listener.has_unresolved_refs())
@@ -223,12 +246,11 @@ impl GatewayListeners {
                     .unwrap_or_else(|| ApiFailure::new("ListenersNotResolved", message)),
             );
         }
-        owner.conditions.push(resolved_refs(&unresolved));
+        self.conditions.push(resolved_refs(&unresolved));
         if let Some(resource) = gateway.spec.invalid_budget {
             let label = resource.label();
             let message = format!("annotation {label} {INVALID_LIMIT}; the default applies");
-            owner
-                .conditions
+            self.conditions
                 .push(ApiCondition::new(BUDGET_VALID, false, "Invalid", message));
         }
 
@@ -243,39 +265,30 @@ impl GatewayListeners {
             });
         let mut modes = configs.filter_map(|config| config.validation.as_ref()?.mode.as_deref());
         if modes.any(|mode| mode == "AllowInsecureFallback") {
-            owner.conditions.push(ApiCondition::new(
+            self.conditions.push(ApiCondition::new(
                 "InsecureFrontendValidationMode",
                 true,
                 "ConfigurationChanged",
                 "clients without a valid certificate are accepted",
             ));
         }
-        owner
     }
 
-    /// Returns whether proxies may serve the Gateway.
-    pub(crate) fn is_served(&self) -> bool {
-        self.owners.first().is_some_and(|own| !own.is_rejected)
+    /// Returns whether the object is rejected as a whole.
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.parent.listeners.is_none()
     }
 
-    pub(crate) fn accepted_listener_sets(&self) -> u32 {
-        let accepted = self.owners.iter().skip(1).filter(|set| set.is_accepted);
-        u32::try_from(accepted.count()).unwrap_or(u32::MAX)
+    pub(crate) fn is_accepted_set(&self) -> bool {
+        self.is_accepted && self.id.role == OwnerRole::ListenerSet
     }
 
-    /// Returns an owner as routes see it.
-    pub(crate) fn parent(&self, owner: &ListenerOwner) -> RouteParent {
-        let rules = owner
-            .listeners
-            .iter()
-            .map(|listener| listener.rules.clone());
-        RouteParent {
-            key: owner.meta.key.clone(),
-            is_global: owner.meta.is_global,
-            gateway: self.gateway.meta.name.clone(),
-            mesh: self.gateway.spec.mesh.clone(),
-            allows_external_name: self.allows_external_name,
-            listeners: (!owner.is_rejected).then(|| rules.collect()),
+    pub(crate) fn status(&self, listeners: Vec<ListenerStatus>) -> ObjectStatus {
+        ObjectStatus {
+            observed_generation: self.meta.generation,
+            conditions: self.conditions.clone(),
+            listeners,
+            ..ObjectStatus::default()
         }
     }
 }
@@ -284,16 +297,13 @@ fn check<T>(
     specs: &[api::Listener],
     owner: &ApiObject<T>,
     gateway: &ApiObject<MeshedGateway>,
-    claims: &mut PortClaims,
     reader: &mut ObjectReader<'_>,
 ) -> Vec<CheckedListener> {
-    let mut listeners: Vec<_> = specs
+    specs
         .iter()
         .enumerate()
         .map(|(index, spec)| CheckedListener::new(index, spec, owner, gateway, reader))
-        .collect();
-    claims.claim(&mut listeners);
-    listeners
+        .collect()
 }
 
 /// A stored Gateway is Torii's unless its class is stored too and names another controller.

@@ -5,6 +5,7 @@
 
 mod backend;
 mod backend_tls;
+mod claims;
 mod dependencies;
 pub mod edge;
 mod failover;
@@ -17,17 +18,18 @@ mod reference;
 mod resolver;
 mod route;
 mod rule;
+mod secret;
 
 pub use backend::{FoundService, MeshServiceLookup};
 pub use failover::{FailoverScope, RemoteZone, ResolvedFailover, ServiceZones};
 pub use model::{
-    BackendTarget, BackendUse, ClientValidation, ListenerProtocol, ResolvedBackend,
-    ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener, ResolvedMatch,
-    ResolvedMirror, ResolvedRedirect, ResolvedRetry, ResolvedRoute, ResolvedRule, ResolvedService,
-    RouteKind, ServicePortUse,
+    BackendTarget, BackendUse, ClientValidation, ListenerChange, ListenerId, ListenerProtocol,
+    ResolvedBackend, ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener,
+    ResolvedListeners, ResolvedMatch, ResolvedMirror, ResolvedRedirect, ResolvedRetry,
+    ResolvedRoute, ResolvedRule, ResolvedService, RouteKind, ServicePortUse,
 };
-pub use objects::{needs_previous_version, server_certificate};
 pub use resolver::{GatewayChange, GatewayResolver, KumaOriginLookup, ResolverChanges};
+pub use secret::{needs_previous_version, server_certificate};
 pub use torii_resource::gateway_api::MeshBackend;
 
 /// The status of every Gateway API object that has one, by the key of its resource.

@@ -1,6 +1,5 @@
-//! Validates listeners, and finds those that conflict.
+//! Validates a listener, and builds its status.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -34,12 +33,10 @@ pub(crate) struct CheckedListener {
     /// The Secrets of its certificates that it may refer to, whether or not they exist.
     pub(crate) secrets: Vec<NamespacedName>,
     /// The listener without routes, unless its protocol, port or hostname is invalid.
-    resolved: Option<ResolvedListener>,
+    pub(crate) resolved: Option<ResolvedListener>,
     rejection: Option<ApiFailure>,
     unresolved: Vec<ApiFailure>,
-    conflict: Option<ApiFailure>,
-    /// Another listener's hostname that overlaps with this one's.
-    overlaps: Option<Arc<str>>,
+    pub(crate) conflict: Option<ApiFailure>,
 }
 
 impl CheckedListener {
@@ -73,7 +70,6 @@ impl CheckedListener {
             rejection: None,
             unresolved: Vec::new(),
             conflict: None,
-            overlaps: None,
         };
         let protocol = protocol.and_then(|protocol| match (spec.port, hostname) {
             (1..=65_535, Some(_)) => Ok(protocol),
@@ -288,8 +284,8 @@ impl CheckedListener {
     }
 
     /// Returns the status. It has no Programmed condition if the listener can be served, because
-    /// that depends on the proxies.
-    pub(crate) fn status(&self, attached_routes: usize) -> ListenerStatus {
+    /// that depends on the proxies. `overlap` is another listener's hostname that overlaps with its own.
+    pub(crate) fn status(&self, attached_routes: usize, overlap: Option<&str>) -> ListenerStatus {
         let rejection = self.conflict.as_ref().or(self.rejection.as_ref());
         let mut conditions = vec![
             rejection.map_or_else(|| ApiCondition::ok(ACCEPTED), |why| why.condition(ACCEPTED)),
@@ -306,7 +302,7 @@ impl CheckedListener {
             let failure = ApiFailure::new(reason, message);
             conditions.push(self.pending().unwrap_or(&failure).condition(PROGRAMMED));
         }
-        if let Some(other) = &self.overlaps {
+        if let Some(other) = overlap {
             let message = format!(
                 "the hostname overlaps with {other} on the same port; a client that reuses a connection for the other listener gets 421 and reconnects"
             );
@@ -356,134 +352,4 @@ fn terminates_tls(protocol: ListenerProtocol) -> bool {
         protocol,
         ListenerProtocol::Https | ListenerProtocol::TlsTerminate
     )
-}
-
-/// A port, and whether it is a UDP port.
-type Socket = (u32, bool);
-
-/// Returns the socket of a listener, and the protocol that all its listeners must have in common.
-fn socket(listener: &ResolvedListener) -> (Socket, &'static str) {
-    let protocol = match listener.protocol {
-        ListenerProtocol::Http => "HTTP",
-        ListenerProtocol::Https
-        | ListenerProtocol::TlsPassthrough
-        | ListenerProtocol::TlsTerminate
-        | ListenerProtocol::TlsClosed => "TLS",
-        ListenerProtocol::Tcp => "TCP",
-        ListenerProtocol::Udp => "UDP",
-    };
-    ((listener.port, protocol == "UDP"), protocol)
-}
-
-/// The ports and hostnames that a Gateway and its earlier ListenerSets use.
-#[derive(Debug, Default)]
-pub(crate) struct PortClaims(BTreeMap<Socket, (&'static str, BTreeSet<Arc<str>>)>);
-
-impl PortClaims {
-    /// Marks the listeners of one object that conflict with an earlier object or with each other,
-    /// and claims the rest.
-    pub(crate) fn claim(&mut self, listeners: &mut [CheckedListener]) {
-        let claims: Vec<_> = listeners
-            .iter()
-            .map(|listener| {
-                listener
-                    .resolved
-                    .as_ref()
-                    .map(|own| (socket(own), own.hostname.clone()))
-            })
-            .collect();
-        for (index, (listener, claim)) in listeners.iter_mut().zip(&claims).enumerate() {
-            let Some(((socket, protocol), hostname)) = claim else {
-                continue;
-            };
-            let earlier = self.0.get(socket);
-            // A listener that loses to an earlier object takes nothing from its siblings.
-            let siblings = claims.iter().enumerate().filter_map(|(other, claim)| {
-                let ((other_socket, protocol), hostname) = claim.as_ref()?;
-                let is_lost = earlier.is_some_and(|(claimed, _)| claimed != protocol);
-                (other != index && other_socket == socket && !is_lost)
-                    .then_some((protocol, hostname))
-            });
-            let port = socket.0;
-            if earlier.is_some_and(|(claimed, _)| claimed != protocol)
-                || siblings.clone().any(|(other, _)| other != protocol)
-            {
-                let message = format!(
-                    "another listener uses port {port} with another protocol: change the port of one"
-                );
-                listener.conflict = Some(ApiFailure::new("ProtocolConflict", message));
-            } else if earlier.is_some_and(|(_, claimed)| claimed.contains(hostname))
-                || siblings.clone().any(|(_, other)| other == hostname)
-            {
-                let message = format!(
-                    "another listener has port {port} and hostname {hostname}: change the port or hostname of one"
-                );
-                listener.conflict = Some(ApiFailure::new("HostnameConflict", message));
-            }
-        }
-        for (listener, claim) in listeners.iter().zip(claims) {
-            if let Some(((socket, protocol), hostname)) =
-                claim.filter(|_| listener.conflict.is_none())
-            {
-                let (_, hostnames) = self
-                    .0
-                    .entry(socket)
-                    .or_insert_with(|| (protocol, BTreeSet::new()));
-                hostnames.insert(hostname);
-            }
-        }
-    }
-}
-
-/// Adds a listener without routes for each hostname of `all` that is missing from an HTTP or TLS port
-/// of `served`, so that a listener with a wildcard does not get its requests. On a TLS port, it is
-/// [closed](ListenerProtocol::TlsClosed).
-pub(crate) fn add_closed<'a>(
-    served: &mut Vec<ResolvedListener>,
-    all: impl Iterator<Item = &'a CheckedListener>,
-) {
-    let mut ports: BTreeMap<_, BTreeSet<Arc<str>>> = BTreeMap::new();
-    for listener in served.iter() {
-        let hostnames = ports.entry(socket(listener)).or_default();
-        hostnames.insert(listener.hostname.clone());
-    }
-    let unserved = all.filter(|listener| listener.served().is_none());
-    for listener in unserved.filter_map(|listener| listener.resolved.as_ref()) {
-        let protocol = match listener.protocol {
-            ListenerProtocol::Http => ListenerProtocol::Http,
-            protocol if protocol.is_tls() => ListenerProtocol::TlsClosed,
-            _ => continue,
-        };
-        let hostnames = ports.get_mut(&socket(listener));
-        if hostnames.is_some_and(|all| all.insert(listener.hostname.clone())) {
-            served.push(ResolvedListener {
-                protocol,
-                certificates: Vec::new(),
-                client_validation: None,
-                ..listener.clone()
-            });
-        }
-    }
-}
-
-/// Marks the HTTPS listeners whose hostname overlaps with that of another on the same port.
-pub(crate) fn mark_overlaps(mut listeners: Vec<&mut CheckedListener>) {
-    listeners.retain(|listener| {
-        listener
-            .served()
-            .is_some_and(|own| own.protocol == ListenerProtocol::Https)
-    });
-    let wildcards: Vec<usize> = (0..listeners.len())
-        .filter(|index| listeners[*index].rules.hostname.starts_with('*'))
-        .collect();
-    for outer in wildcards {
-        for inner in (0..listeners.len()).filter(|inner| *inner != outer) {
-            let [wide, narrow] = [outer, inner].map(|index| &listeners[index].rules);
-            if wide.port == narrow.port && hostname::covers(&wide.hostname, &narrow.hostname) {
-                let (wide, narrow) = (wide.hostname.clone(), narrow.hostname.clone());
-                listeners[outer].overlaps.get_or_insert(narrow);
-                listeners[inner].overlaps.get_or_insert(wide);
-            }
-        }
-    }
 }

@@ -3,6 +3,8 @@
 //! All references are resolved and permitted, and all values are ones that Envoy accepts. Maps are
 //! persistent and unchanged entries keep their `Arc`, so a consumer can `diff` two versions.
 
+mod listeners;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,8 @@ use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, S
 use crate::edge::AttachedPolicy;
 use crate::failover::{FailoverScope, ResolvedFailover, ServiceZones};
 
+pub use listeners::{ListenerChange, ListenerId, ResolvedListeners};
+
 /// An accepted Gateway, with the listeners of its ListenerSets.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ResolvedGateway {
@@ -26,9 +30,8 @@ pub struct ResolvedGateway {
     pub meta: SourceMeta,
     /// The mesh of its proxies.
     pub mesh: Arc<str>,
-    /// The listeners that can be served: the Gateway's own, then those of its ListenerSets, then the
-    /// [closed](ListenerProtocol::TlsClosed) ones. No two conflict.
-    pub listeners: Vec<ResolvedListener>,
+    /// The listeners that can be served.
+    pub listeners: ResolvedListeners,
     /// The certificate to present to backends that a BackendTLSPolicy applies to.
     pub client_certificate: Option<Arc<ResolvedCertificate>>,
     /// Whether its class allows ExternalName Services, and the hosts of tenants.
@@ -39,8 +42,8 @@ pub struct ResolvedGateway {
     pub staged_offers: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     /// Every mesh service that the attached routes use, with the number of references.
     pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
-    /// The ACME challenges that its HTTP listeners answer.
-    pub challenges: ir::edge::Challenges,
+    /// The ACME challenges that its HTTP listeners answer, by hostname.
+    pub challenges: OrdMap<Arc<str>, ir::edge::Challenge>,
     /// Set if it is a global Gateway whose GlobalTrafficPolicy has `failover`.
     pub failover: Option<Arc<ResolvedFailover>>,
 }

@@ -25,6 +25,19 @@ impl<K: Ord + Clone, V: Ord> MultiMap<K, V> {
         self.0.remove(&(key, Some(value)));
     }
 
+    /// Inserts or removes a pair.
+    pub(crate) fn set(&mut self, key: K, value: V, is_present: bool) {
+        if is_present {
+            self.insert(key, value);
+        } else {
+            self.remove(key, value);
+        }
+    }
+
+    pub(crate) fn contains_key(&self, key: &K) -> bool {
+        self.get(key).next().is_some()
+    }
+
     /// Returns the values of a key, in order.
     pub(crate) fn get<'a>(&'a self, key: &K) -> impl Iterator<Item = &'a V> + use<'a, K, V> {
         let key = key.clone();

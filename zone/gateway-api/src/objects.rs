@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::identity;
 use std::sync::Arc;
 
-use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_ir::tls::CaBundle;
 use torii_ir::{ResourceRef, Source};
 use torii_protection::budget::BudgetIndex;
 use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata, RetainedMatches};
@@ -19,6 +19,7 @@ use crate::failover::FailoverTable;
 use crate::model::RouteKind;
 use crate::multimap::MultiMap;
 use crate::route::RouteSpec;
+use crate::secret::ParsedSecret;
 
 /// A decoded object.
 #[derive(Clone, Debug)]
@@ -169,20 +170,6 @@ pub(crate) struct ConfiguredClass {
     pub(crate) allows_external_name: bool,
 }
 
-/// The certificate of a Secret, and that of its last known good version.
-#[derive(Debug)]
-pub(crate) struct ParsedCertificate {
-    pub(crate) current: Result<ServerCertificate, String>,
-    pub(crate) previous: Option<ServerCertificate>,
-}
-
-/// A Secret, as a server and as a client certificate.
-#[derive(Debug)]
-pub(crate) struct ParsedSecret {
-    pub(crate) server: ParsedCertificate,
-    pub(crate) client: ParsedCertificate,
-}
-
 /// A Gateway and the mesh of its proxies.
 #[derive(Debug)]
 pub(crate) struct MeshedGateway {
@@ -227,7 +214,8 @@ pub(crate) struct ApiObjects {
 #[derive(Debug, Default)]
 pub(crate) struct ObjectChange {
     pub(crate) inputs: Vec<ResolverInput>,
-    pub(crate) gateways: Vec<NamespacedName>,
+    /// Gateways and ListenerSets.
+    pub(crate) owners: Vec<ResourceKey>,
     /// Services whose endpoints may have changed.
     pub(crate) services: Vec<NamespacedName>,
     pub(crate) edge_policies: Vec<ResourceKey>,
@@ -300,24 +288,14 @@ impl ApiObjects {
                 });
             }
             "TLSSecret" => {
-                change.put::<api::TLSSecret, _>(&mut self.secrets, key, resource, |spec| {
-                    let previous =
-                        last_known_good.and_then(|spec| api::TLSSecret::decode(spec).ok());
-                    let parse = |parse: fn(&api::TLSSecret) -> Result<_, _>| ParsedCertificate {
-                        current: parse(&spec),
-                        previous: previous.as_ref().and_then(|spec| parse(spec).ok()),
-                    };
-                    let mut server = parse(server_certificate);
-                    if let (Ok(current), Some(previous)) = (&server.current, &server.previous)
-                        && let Err(reason) = current.check_started(previous)
-                    {
-                        server.current = Err(reason);
-                    }
-                    ParsedSecret {
-                        server,
-                        client: parse(client_certificate),
-                    }
-                })
+                let decoded = change.decode::<api::TLSSecret, _>(resource, identity);
+                let new = decoded.map(|secret| ParsedSecret::parse(secret, last_known_good));
+                for version in self.secrets.put(key, new).into_iter().flatten() {
+                    change.inputs.push(ResolverInput::Object(
+                        "TLSSecret",
+                        version.meta.name.clone(),
+                    ));
+                }
             }
             "CABundle" => {
                 change.put::<api::CABundle, _>(&mut self.ca_bundles, key, resource, |spec| {
@@ -334,8 +312,12 @@ impl ApiObjects {
                         resource.is_some_and(|gateway| limited.is_invalid_in(&gateway.labels))
                     }),
                 });
-                let versions = self.gateways.put(key, new).into_iter().flatten();
-                change.gateways = versions.map(|gateway| gateway.meta.name.clone()).collect();
+                change.owners.push(key.clone());
+                for gateway in self.gateways.put(key, new).into_iter().flatten() {
+                    change
+                        .owners
+                        .extend(self.owners_of(&gateway.meta.name).cloned());
+                }
             }
             "ListenerSet" => self.put_listener_set(key, resource, &mut change),
             "ReferenceGrant" => {
@@ -379,6 +361,14 @@ impl ApiObjects {
         change
     }
 
+    /// Returns the keys of the Gateways with this name, and of the ListenerSets that refer to it.
+    pub(crate) fn owners_of(&self, name: &NamespacedName) -> impl Iterator<Item = &ResourceKey> {
+        self.gateways
+            .by_name
+            .get(name)
+            .chain(self.sets_by_gateway.get(name))
+    }
+
     fn put_listener_set(
         &mut self,
         key: &ResourceKey,
@@ -398,13 +388,9 @@ impl ApiObjects {
             let Some(("Gateway", gateway)) = parent else {
                 continue;
             };
-            if is_current {
-                self.sets_by_gateway.insert(gateway.clone(), key.clone())
-            } else {
-                self.sets_by_gateway.remove(gateway.clone(), key.clone())
-            }
-            change.inputs.push(ResolverInput::ListenerSets(gateway));
+            self.sets_by_gateway.set(gateway, key.clone(), is_current);
         }
+        change.owners.push(key.clone());
     }
 
     fn put_retained(
@@ -501,29 +487,4 @@ impl ApiObjects {
             }
         }
     }
-}
-
-/// Parses a Secret for a listener.
-///
-/// # Errors
-/// See [`ServerCertificate::parse_pair`].
-pub fn server_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
-    ServerCertificate::parse_pair(secret.certificate.as_bytes(), secret.key.as_bytes())
-}
-
-fn client_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
-    let parsed =
-        ServerCertificate::parse_client(secret.certificate.as_bytes(), secret.key.as_bytes());
-    parsed.map_err(|(_, reason)| reason)
-}
-
-/// Returns whether the `previous` version of a TLSSecret is still served because `current` is
-/// invalid (decision 013).
-pub fn needs_previous_version(previous: &Resource, current: &Resource) -> bool {
-    let validity = |secret: &Resource| {
-        let spec = api::TLSSecret::decode(&secret.spec).unwrap_or_default();
-        [server_certificate, client_certificate].map(|parse| parse(&spec).is_ok())
-    };
-    let mut uses = validity(previous).into_iter().zip(validity(current));
-    uses.any(|(was_valid, is_valid)| was_valid && !is_valid)
 }

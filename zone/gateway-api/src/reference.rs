@@ -194,21 +194,16 @@ impl<'a> ObjectReader<'a> {
             return (None, Some(invalid(message)));
         }
         self.depend_on("TLSSecret", &name);
-        let resolved = |resource: &ResourceRef, certificate| {
-            Some(Arc::new(ResolvedCertificate {
-                source: resource.field("spec"),
-                secret: name.clone(),
-                certificate,
-                server_name: None,
-            }))
-        };
         let Some(secret) = self.objects.secrets.find(&name, from.is_global) else {
             if self.objects.has_placeholders {
                 let certificate = ServerCertificate::placeholder(&format!("of Secret {name}"));
-                return (
-                    resolved(&placeholder("TLSSecret", &name), certificate),
-                    None,
-                );
+                let resolved = ResolvedCertificate {
+                    source: placeholder("TLSSecret", &name).field("spec"),
+                    secret: name,
+                    certificate,
+                    server_name: None,
+                };
+                return (Some(Arc::new(resolved)), None);
             }
             let message = format!("Secret {name} of type kubernetes.io/tls not found: create it");
             let ordered = self.order_state(&name, from.is_global, role == CertificateRole::Ordered);
@@ -219,7 +214,7 @@ impl<'a> ObjectReader<'a> {
             CertificateRole::Client => &secret.spec.client,
         };
         match (&parsed.current, &parsed.previous) {
-            (Ok(current), _) => (resolved(&secret.resource, current.clone()), None),
+            (Ok(current), _) => (Some(Arc::clone(current)), None),
             (Err(cause), None) => (
                 None,
                 Some(
@@ -232,7 +227,7 @@ impl<'a> ObjectReader<'a> {
                     "invalid Secret {name}: {cause}; its last valid certificate is still served"
                 );
                 (
-                    resolved(&secret.resource, previous.clone()),
+                    Some(Arc::clone(previous)),
                     Some(invalid(message).caused_by("TLSSecret", &name)),
                 )
             }

@@ -1,13 +1,14 @@
 //! Keeps the resolved Gateways and all statuses up to date as objects change.
 //!
 //! A flush resolves budgets, policies, listeners, routes and then Services. Each step marks what the
-//! later ones must recompute, so its cost is proportional to the change and to the number of
-//! listeners of the affected Gateways.
+//! later ones must recompute, so its cost is proportional to the change. Only a change to a Gateway
+//! itself, or to its policies, visits all its ListenerSets.
 
 mod budget;
 mod edge;
 mod failover;
 mod kuma;
+mod listeners;
 mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,18 +28,18 @@ use crate::backend_tls::{CheckedTlsPolicy, TlsPolicyTable};
 use crate::dependencies::{InputIndex, ResolverInput};
 use crate::edge::MeshEdgePolicies;
 use crate::edge::table::EdgePolicyTable;
-use crate::gateway::GatewayListeners;
-use crate::listener::add_closed;
+use crate::gateway::ListenerOwner;
 use crate::model::{
-    BackendUse, ResolvedGateway, ResolvedListener, ResolvedRoute, ResolvedService, RouteKind,
-    ServicePortUse,
+    BackendUse, ResolvedGateway, ResolvedRoute, ResolvedService, RouteKind, ServicePortUse,
 };
+use crate::multimap::MultiMap;
 use crate::objects::ApiObjects;
 use crate::reference::ObjectReader;
 use crate::route::{ListenerKey, RouteParents};
 
-use edge::GatewayPolicies;
+use edge::OwnerPolicies;
 use kuma::KumaAttachments;
+use listeners::GatewayListeners;
 use routes::{AttachedRoute, SharedValues};
 
 pub use kuma::KumaOriginLookup;
@@ -91,19 +92,23 @@ pub struct GatewayResolver {
     /// The changes since the last flush.
     budget_changes: BTreeMap<ResourceKey, Option<Arc<Resource>>>,
     policy_inputs: InputIndex<ResourceKey>,
-    gateway_inputs: InputIndex<NamespacedName>,
+    /// Of Gateways and ListenerSets.
+    owner_inputs: InputIndex<ResourceKey>,
     route_inputs: InputIndex<ResourceKey>,
     edge_inputs: InputIndex<ResourceKey>,
-    listener_policy_inputs: InputIndex<NamespacedName>,
+    listener_policy_inputs: InputIndex<ResourceKey>,
     policies: TlsPolicyTable,
     edge: EdgePolicyTable,
-    listener_policies: BTreeMap<NamespacedName, GatewayPolicies>,
+    listener_policies: BTreeMap<ResourceKey, OwnerPolicies>,
+    /// The Gateways whose listeners use each ACMECertificate.
+    certificate_users: MultiMap<ResourceKey, NamespacedName>,
     /// The number of filters in the routes of each Gateway that name an edge policy.
     filter_users: BTreeMap<(ResourceKey, NamespacedName), usize>,
     kuma: KumaAttachments,
     /// Edge policies and ACMECertificates.
     dirty_statuses: BTreeSet<ResourceKey>,
     gateways: BTreeMap<NamespacedName, GatewayListeners>,
+    owners: BTreeMap<ResourceKey, Arc<ListenerOwner>>,
     parents: RouteParents,
     routes: BTreeMap<Arc<ResourceKey>, AttachedRoute>,
     shared: SharedValues,
@@ -113,6 +118,8 @@ pub struct GatewayResolver {
     service_users: BTreeMap<ServiceUser, usize>,
     mesh_lookups: MeshLookups,
     dirty_services: BTreeSet<NamespacedName>,
+    /// The Gateway of each must be in `dirty_outputs`.
+    dirty_owners: BTreeSet<ResourceKey>,
     dirty_outputs: BTreeSet<NamespacedName>,
     resolved: OrdMap<NamespacedName, Arc<ResolvedGateway>>,
     statuses: ObjectStatuses,
@@ -147,17 +154,18 @@ impl GatewayResolver {
             Some(_) => self.keys.insert(key.clone()),
             None => self.keys.remove(key),
         };
+        self.kuma.is_dirty |= self.is_for_mesh_certificate(key);
         let change = self
             .objects
             .put(key, resource.map(Arc::as_ref), last_known_good);
         for input in &change.inputs {
             self.policy_inputs.invalidate(input);
             self.edge_inputs.invalidate(input);
-            self.gateway_inputs.invalidate(input);
+            self.owner_inputs.invalidate(input);
             self.listener_policy_inputs.invalidate(input);
             self.route_inputs.invalidate(input);
         }
-        self.gateway_inputs.dirty.extend(change.gateways);
+        self.owner_inputs.dirty.extend(change.owners);
         self.edge_inputs.dirty.extend(change.edge_policies);
         self.dirty_services.extend(change.services);
         match key.kind.as_str() {
@@ -166,7 +174,7 @@ impl GatewayResolver {
             "ACMECertificate" | "ACMEStatus" => {
                 self.dirty_statuses
                     .insert(ResourceKey::new("ACMECertificate", "", &key.name));
-                self.kuma.is_dirty = true;
+                self.kuma.is_dirty |= self.is_for_mesh_certificate(key);
             }
             kind if policy_kind(kind).is_some() => drop(self.edge_inputs.dirty.insert(key.clone())),
             _ => {}
@@ -205,12 +213,8 @@ impl GatewayResolver {
         let meshes = self.update_kuma(mesh, origin);
         self.mark_failover_statuses();
         self.update_edge_statuses();
-        let dirty = std::mem::take(&mut self.dirty_outputs);
         ResolverChanges {
-            gateways: dirty
-                .iter()
-                .filter_map(|name| self.update_output(name))
-                .collect(),
+            gateways: self.update_outputs(),
             meshes,
             undecodable,
         }
@@ -293,54 +297,6 @@ impl GatewayResolver {
         }
     }
 
-    /// Resolves the listeners of the changed Gateways, and marks the routes of changed parents.
-    fn update_listeners(&mut self) {
-        // A ListenerSet can move between two Gateways, so all old entries go before any new one comes.
-        let (mut old_parents, mut new_parents) = (BTreeMap::new(), BTreeMap::new());
-        for name in std::mem::take(&mut self.gateway_inputs.dirty) {
-            let mut reader = ObjectReader::new(&self.objects);
-            let new = GatewayListeners::resolve(&name, &mut reader);
-            self.gateway_inputs.set(&name, reader.inputs);
-            let old = self.gateways.remove(&name);
-            for (version, parents) in [(&old, &mut old_parents), (&new, &mut new_parents)] {
-                for (gateway, owner) in version
-                    .iter()
-                    .flat_map(|all| all.owners.iter().map(move |owner| (all, owner)))
-                {
-                    let id = (owner.kind, owner.meta.name.clone());
-                    parents.insert((id, owner.meta.key.clone()), gateway.parent(owner));
-                }
-            }
-            self.gateways.extend(new.map(|new| (name.clone(), new)));
-            self.listener_policy_inputs.dirty.insert(name);
-        }
-        old_parents.retain(|id, old| {
-            let is_same = new_parents.get(id) == Some(old);
-            !(is_same && new_parents.remove(id).is_some())
-        });
-        for (id, key) in old_parents.into_keys() {
-            if self
-                .parents
-                .get_mut(&id)
-                .is_some_and(|all| all.remove(&key).is_some() && all.is_empty())
-            {
-                self.parents.remove(&id);
-            }
-            self.statuses.remove(&key);
-            self.dirty_statuses.extend(self.edge.keys_for(&key));
-            self.route_inputs
-                .invalidate(&ResolverInput::Parent(id.0, id.1));
-        }
-        for ((id, key), parent) in new_parents {
-            self.parents
-                .entry(id.clone())
-                .or_default()
-                .insert(key, parent);
-            self.route_inputs
-                .invalidate(&ResolverInput::Parent(id.0, id.1));
-        }
-    }
-
     fn users_of(&self, service: &NamespacedName) -> impl Iterator<Item = &ServiceUser> {
         let first = ServicePortUse::new(service.clone(), 0, BackendUse::Http);
         let users = self
@@ -392,75 +348,6 @@ impl GatewayResolver {
             }
         });
         set_status(&mut self.statuses, key, status);
-    }
-
-    /// Combines a Gateway's listeners, routes and backends, and updates its status and those of its
-    /// ListenerSets.
-    fn update_output(&mut self, name: &NamespacedName) -> Option<GatewayChange> {
-        let mut listeners = Vec::new();
-        let (gateway, policies) = (self.gateways.get(name), self.listener_policies.get(name));
-        for (index, owner) in gateway
-            .iter()
-            .flat_map(|gateway| gateway.owners.iter().enumerate())
-        {
-            let statuses = owner.listeners.iter().map(|listener| {
-                let key = (owner.meta.key.clone(), listener.rules.name.clone());
-                let routes = self.listener_routes.get(&key);
-                listeners.extend(listener.served().map(|served| {
-                    ResolvedListener {
-                        policies: policies
-                            .and_then(|all| all.by_listener.get(&key))
-                            .cloned()
-                            .unwrap_or_default(),
-                        routes: routes
-                            .map(|routes| routes.served.clone())
-                            .unwrap_or_default(),
-                        ..served.clone()
-                    }
-                }));
-                listener.status(routes.map_or(0, |routes| routes.accepted))
-            });
-            let mut status = ObjectStatus {
-                attached_listener_sets: gateway
-                    .filter(|_| index == 0)
-                    .map(GatewayListeners::accepted_listener_sets),
-                budget: self.objects.budgets.usage(&owner.meta.key).map(Box::new),
-                ..owner.status(statuses.collect())
-            };
-            status
-                .conditions
-                .extend(self.edge.affected(&owner.meta.key));
-            set_status(&mut self.statuses, &owner.meta.key, Some(status));
-        }
-        let after = gateway
-            .filter(|gateway| gateway.is_served())
-            .map(|gateway| {
-                let owners = gateway.owners.iter();
-                add_closed(&mut listeners, owners.flat_map(|owner| &owner.listeners));
-                let backends = self.backends.entry(name.clone()).or_default();
-                Arc::new(ResolvedGateway {
-                    meta: gateway.gateway.meta.clone(),
-                    mesh: gateway.gateway.spec.mesh.clone(),
-                    listeners,
-                    client_certificate: gateway.client_certificate.clone(),
-                    allows_external_name: gateway.allows_external_name,
-                    services: backends.services.clone(),
-                    staged_offers: self.objects.failover.staged_offers(name),
-                    mesh_services: backends.mesh_services.clone(),
-                    failover: self.objects.failover.gateways.get(name).cloned(),
-                    challenges: policies
-                        .map(|all| all.challenges.answered.clone())
-                        .unwrap_or_default(),
-                })
-            });
-        let before = match &after {
-            Some(after) => self.resolved.insert(name.clone(), after.clone()),
-            None => {
-                self.backends.remove(name);
-                self.resolved.remove(name)
-            }
-        };
-        (before.is_some() || after.is_some()).then_some(GatewayChange { before, after })
     }
 }
 

@@ -119,8 +119,7 @@ impl From<api::UDPRoute> for RouteSpec {
 }
 
 /// The Gateways and ListenerSets by kind and name. A local and a global one can have the same name.
-pub(crate) type RouteParents =
-    BTreeMap<(&'static str, NamespacedName), BTreeMap<ResourceKey, RouteParent>>;
+pub(crate) type RouteParents = BTreeMap<(&'static str, NamespacedName), Vec<Arc<RouteParent>>>;
 
 /// Identifies a listener: the key of its Gateway or ListenerSet, and its name.
 pub(crate) type ListenerKey = (ResourceKey, Arc<str>);
@@ -152,7 +151,8 @@ pub(crate) fn attach<'a>(
         // A global route never attaches to a zone's own Gateway.
         let candidates = parents
             .get(&(kind, name.clone()))?
-            .values()
+            .iter()
+            .map(Arc::as_ref)
             .filter(|parent| parent.is_global || !route.meta.is_global);
         let parent = candidates.min_by_key(|parent| parent.is_global)?;
         Some(ParentAttachment {

@@ -141,15 +141,16 @@ impl ApiGatewayView {
 
     /// Returns the policies of the listeners that share the filter chain of the listener `source`.
     pub fn policies_of_chain(&self, source: &Source) -> Arc<ListenerPolicies> {
-        // Finding the listeners of each chain is quadratic, and rarely needed.
-        let listeners = self
-            .with_listeners
-            .iter()
-            .flat_map(|_| &self.gateway.listeners);
-        let first = listeners.clone().find(|one| one.source == *source);
+        if self.with_listeners.is_none() {
+            return self.policies.clone();
+        }
+        let listeners = &self.gateway.listeners;
+        let first = listeners
+            .of_owner(&source.resource.key())
+            .find(|one| one.source == *source);
         // Without SNI, all listeners of the port share the chain.
         let is_http = |one: &ResolvedListener| one.protocol == ListenerProtocol::Http;
-        self.policies_of(listeners.filter(|one| {
+        self.policies_of(listeners.of_gateway().filter(|one| {
             let is_shared = |first| is_http(first) && is_http(one) && first.port == one.port;
             one.source == *source || first.is_some_and(is_shared)
         }))

@@ -90,7 +90,7 @@ impl GatewayApiTranslator {
         }
         self.ports.report(report);
         clusters::update(&mut routing.clusters, &mut self.offered, previous, input);
-        let listeners = &input.gateway.listeners;
+        let listeners: Vec<_> = input.gateway.listeners.iter().collect();
         let all = self.ports.listeners.iter().flat_map(|port| &port.chains);
         let chains = all.filter_map(|chain| {
             let ir::Traffic::Http { route_table } = &chain.traffic else {
@@ -100,7 +100,7 @@ impl GatewayApiTranslator {
             Some(HttpChain {
                 table: route_table.clone(),
                 chain,
-                listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
+                listeners: indexes.iter().map(|index| listeners[*index]).collect(),
             })
         });
         let chains: Vec<_> = chains.collect();

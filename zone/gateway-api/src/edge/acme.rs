@@ -1,19 +1,15 @@
-//! Decides which ACME challenges a gateway answers, and what the status says about an order.
+//! Finds the ACMECertificates of a listener, and decides what the status says about an order.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_ir::edge::{Challenge, Challenges};
-use torii_resource::ResourceKey;
+use torii_ir::edge::Challenge;
 use torii_resource::edge::{ACMECertificate, ACMEStatus};
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
 use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 use torii_resource::hostname::covers;
-use torii_resource::wildcard::best_match;
 
 use crate::dependencies::ResolverInput;
-use crate::gateway::GatewayListeners;
-use crate::model::{ListenerProtocol, ResolvedCertificate};
+use crate::model::ResolvedCertificate;
 use crate::objects::{ApiObject, ApiObjects};
 use crate::reference::{ApiFailure, ObjectReader};
 
@@ -81,7 +77,7 @@ impl ApiObjects {
 
 impl<'a> ObjectReader<'a> {
     /// Returns the certificates that write a Secret, the oldest first.
-    fn certificates_for(
+    pub(super) fn certificates_for(
         &mut self,
         secret: &NamespacedName,
         from_global: bool,
@@ -168,10 +164,8 @@ impl<'a> ObjectReader<'a> {
                 (&parsed.current, &parsed.previous)
             {
                 found.issued.push(Arc::new(ResolvedCertificate {
-                    source: stored.field("spec"),
-                    secret: name,
-                    certificate: certificate.clone(),
                     server_name: Some(server_name.into()),
+                    ..ResolvedCertificate::clone(certificate)
                 }));
             }
         }
@@ -194,94 +188,4 @@ fn writes_secret_name(certificate: &CertificateObject) -> bool {
         .spec
         .as_ref()
         .is_ok_and(|spec| !spec.for_routes && !spec.dns_names.is_empty())
-}
-
-/// The challenges that one Gateway answers.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct GatewayChallenges {
-    pub(crate) answered: Challenges,
-    /// The certificates that its listeners use, each with why it leaves a challenge unanswered.
-    pub(crate) certificates: BTreeMap<ResourceKey, Option<ApiFailure>>,
-}
-
-impl GatewayChallenges {
-    /// A certificate gets the challenge of a name only if the listener that serves the name uses its
-    /// Secret. Otherwise any namespace could get a certificate for any hostname of a shared Gateway.
-    pub(crate) fn new(gateway: &GatewayListeners, reader: &mut ObjectReader<'_>) -> Self {
-        let owned = gateway.owners.iter().flat_map(|owner| {
-            owner
-                .listeners
-                .iter()
-                .map(move |listener| (owner, listener))
-        });
-        let accepted: Vec<_> = owned
-            .filter_map(|(owner, listener)| Some((owner, listener, listener.accepted()?)))
-            .collect();
-        let mut tls_hostnames = BTreeSet::new();
-        let mut http_hostnames = BTreeSet::new();
-        // Each certificate with the hostnames of the listeners that use it, in the order of the listeners.
-        let mut certificates = Vec::new();
-        let mut users: BTreeMap<&ResourceKey, BTreeSet<&str>> = BTreeMap::new();
-        for (owner, listener, resolved) in accepted {
-            if resolved.protocol.is_tls() {
-                tls_hostnames.insert(&*resolved.hostname);
-            } else if resolved.protocol == ListenerProtocol::Http {
-                http_hostnames.insert(&*resolved.hostname);
-            }
-            for secret in &listener.secrets {
-                for certificate in reader.certificates_for(secret, owner.meta.is_global) {
-                    let hostnames = users.entry(&certificate.meta.key).or_default();
-                    if hostnames.is_empty() {
-                        certificates.push(certificate);
-                    }
-                    hostnames.insert(&*resolved.hostname);
-                }
-            }
-        }
-        let gateway_name = &gateway.gateway.meta.name;
-        let mut challenges = Self::default();
-        for certificate in certificates {
-            let (Ok(spec), Some(hostnames)) = (&certificate.spec, users.get(&certificate.meta.key))
-            else {
-                continue;
-            };
-            let mut failure = None;
-            for name in &spec.dns_names {
-                let is_served = best_match(name, &tls_hostnames)
-                    .is_some_and(|hostname| hostnames.contains(hostname));
-                // No gateway takes part in DNS-01, so the controller waits for this verdict.
-                if !is_served && spec.dns01.is_some() && certificate.meta.is_tenant {
-                    let message = format!(
-                        "spec.dnsNames: Gateway {gateway_name} does not serve {name} with this Secret: add a listener for it, or remove the name"
-                    );
-                    failure = Some(ApiFailure::new("NameNotServed", message));
-                }
-                if !is_served || spec.dns01.is_some() {
-                    continue;
-                }
-                if best_match(name, &http_hostnames).is_none() {
-                    let message = format!(
-                        "Gateway {gateway_name} has no HTTP listener for {name}, which the challenge needs: add one on port 80"
-                    );
-                    failure = Some(ApiFailure::new("NoHTTPListener", message));
-                } else if let Some(challenge) = reader.objects.challenge(certificate) {
-                    let first = challenges
-                        .answered
-                        .entry(name.as_str().into())
-                        .or_insert_with(|| challenge.clone());
-                    if first.thumbprint != challenge.thumbprint {
-                        let message = format!(
-                            "{} also orders {name}, with another account: use one certificate",
-                            first.source.resource
-                        );
-                        failure = Some(ApiFailure::new("Conflicted", message));
-                    }
-                }
-            }
-            challenges
-                .certificates
-                .insert(certificate.meta.key.clone(), failure);
-        }
-        challenges
-    }
 }

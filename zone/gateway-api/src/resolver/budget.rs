@@ -87,13 +87,13 @@ impl GatewayResolver {
         let gateways = &self.objects.gateways;
         let name_of =
             |key: &ResourceKey| gateways.get(key).map(|gateway| gateway.meta.name.clone());
-        for (gateway, key) in changes.objects {
+        for (_, key) in changes.objects {
             if RouteKind::of(&key).is_some() {
                 self.route_inputs.dirty.insert(key);
             } else if key.kind.as_str() == "ListenerSet" {
-                self.gateway_inputs.dirty.extend(name_of(&gateway));
+                self.owner_inputs.dirty.insert(key);
             } else if key.kind.as_str() == "ACMECertificate" {
-                self.gateway_inputs
+                self.owner_inputs
                     .invalidate(&ResolverInput::Policy(key.clone()));
                 self.dirty_statuses.insert(key);
             } else {
@@ -102,6 +102,7 @@ impl GatewayResolver {
         }
         self.dirty_outputs
             .extend(changes.gateways.iter().filter_map(name_of));
+        self.dirty_owners.extend(changes.gateways);
     }
 
     /// Adds a closed route to its listeners, or removes it.
@@ -119,6 +120,7 @@ impl GatewayResolver {
             if routes.served.is_empty() {
                 self.listener_routes.remove(listener);
             }
+            self.dirty_owners.insert(listener.0.clone());
             self.dirty_outputs.insert(gateway.clone());
         }
     }

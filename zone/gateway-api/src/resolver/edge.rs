@@ -11,20 +11,19 @@ use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
 use super::{GatewayResolver, gateway_ancestor, set_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::dependencies::ResolverInput;
-use crate::edge::acme::GatewayChallenges;
+use crate::edge::challenges::ChallengeInputs;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{AttachedPolicy, ClosedRequests, PolicyLevel, compile};
 use crate::failover::FailoverScope;
 use crate::model::{BackendTarget, BackendUse};
 use crate::reference::{ApiFailure, ObjectReader};
-use crate::route::ListenerKey;
 
-/// What the edge policies and ACMECertificates add to the listeners of one Gateway.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct GatewayPolicies {
-    /// Omits the listeners without policies.
-    pub(super) by_listener: BTreeMap<ListenerKey, Arc<[AttachedPolicy]>>,
-    pub(super) challenges: GatewayChallenges,
+/// What the edge policies add to the listeners of one Gateway or ListenerSet.
+#[derive(Clone, Debug)]
+pub(super) struct OwnerPolicies {
+    gateway: NamespacedName,
+    /// By name. Omits the listeners without policies.
+    pub(super) by_listener: BTreeMap<Arc<str>, Arc<[AttachedPolicy]>>,
     backends: Vec<BackendTarget>,
 }
 
@@ -99,96 +98,101 @@ impl GatewayResolver {
         }
     }
 
-    /// Attaches policies and challenges to the listeners of the Gateways whose inputs changed.
+    /// Attaches policies and challenges to the listeners of the owners whose inputs changed.
     pub(super) fn update_listener_policies(&mut self, mesh: MeshServiceLookup<'_>) {
-        for name in std::mem::take(&mut self.listener_policy_inputs.dirty) {
-            self.update_failover(&name);
-            let new = self.resolve_listener_policies(&name, mesh);
-            let old = self.listener_policies.remove(&name).unwrap_or_default();
-            for (version, is_added) in [(&old, false), (&new, true)] {
-                self.count_backends(&name, &version.backends, is_added);
-                self.dirty_statuses
-                    .extend(version.challenges.certificates.keys().cloned());
+        for key in &self.listener_policy_inputs.dirty {
+            self.dirty_outputs
+                .extend(self.owners.get(key).map(|owner| owner.id.gateway.clone()));
+        }
+        let names = self.dirty_outputs.clone();
+        for name in &names {
+            self.update_failover(name);
+        }
+        for key in std::mem::take(&mut self.listener_policy_inputs.dirty) {
+            self.listener_policy_inputs.set(&key, BTreeSet::new());
+            if let Some(old) = self.listener_policies.remove(&key) {
+                self.count_backends(&old.gateway, &old.backends, false);
             }
-            if new != GatewayPolicies::default() {
-                self.listener_policies.insert(name.clone(), new);
+            if let Some(new) = self.resolve_listener_policies(&key, mesh) {
+                self.count_backends(&new.gateway, &new.backends, true);
+                self.listener_policies.insert(key.clone(), new);
             }
-            self.dirty_outputs.insert(name);
+            self.dirty_statuses.extend(self.edge.keys_for(&key));
+            self.dirty_owners.insert(key);
+        }
+        for name in &names {
+            let Some(gateway) = self.gateways.get_mut(name) else {
+                continue;
+            };
+            for key in gateway.challenges.update(name, &self.objects) {
+                self.certificate_users.set(
+                    key.clone(),
+                    name.clone(),
+                    gateway.challenges.is_used(&key),
+                );
+                self.dirty_statuses.insert(key);
+            }
         }
     }
 
+    /// Also updates the inputs of the challenges. Returns `None` if no listener of the owner has a policy.
     fn resolve_listener_policies(
         &mut self,
-        name: &NamespacedName,
+        key: &ResourceKey,
         mesh: MeshServiceLookup<'_>,
-    ) -> GatewayPolicies {
+    ) -> Option<OwnerPolicies> {
+        let owner = self.owners.get(key)?;
+        let name = &owner.id.gateway;
+        let root = Arc::clone(self.root(name)?);
         let mut reader = ObjectReader::new(&self.objects);
-        let mut policies = GatewayPolicies::default();
-        if let Some(gateway) = self.gateways.get(name)
-            && let Some(root) = gateway.owners.first()
-        {
-            policies.challenges = GatewayChallenges::new(gateway, &mut reader);
-            reader.inputs.extend(
-                gateway
-                    .owners
-                    .iter()
-                    .map(|owner| ResolverInput::Policies(owner.meta.key.clone())),
-            );
-            let mut backends = RouteBackends {
-                reader: &mut reader,
-                policies: &self.policies,
-                edge: &self.edge,
-                mesh: (mesh, &mut self.mesh_lookups),
-                route: &root.meta,
-                parents: &[&gateway.parent(root)],
-                usage: BackendUse::Http,
-                scope: FailoverScope::Gateway,
-                remote: BTreeSet::new(),
-                used: BTreeSet::new(),
-                failures: Vec::new(),
-            };
-            for owner in &gateway.owners {
-                self.dirty_statuses
-                    .extend(self.edge.keys_for(&owner.meta.key));
-                if owner.is_rejected {
-                    continue;
-                }
-                for listener in &owner.listeners {
-                    // The names of a ListenerSet's listeners are chosen by its own namespace.
-                    let is_own = owner.meta.key == root.meta.key;
-                    let section = Some(&*listener.rules.name);
-                    let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
-                    let mut attached = self.edge.attach(
-                        &root.meta.key,
-                        section.filter(|_| is_own),
-                        levels,
-                        &mut backends,
-                    );
-                    if !is_own {
-                        let levels = [PolicyLevel::ListenerSet, PolicyLevel::SetListener];
-                        attached.extend(self.edge.attach(
-                            &owner.meta.key,
-                            section,
-                            levels,
-                            &mut backends,
-                        ));
-                    }
-                    for closed in self.edge.closed_on(&root.meta.key) {
-                        attached
-                            .extend(closed.attach(listener.rules.port, &listener.rules.hostname));
-                    }
-                    if !attached.is_empty() {
-                        policies.by_listener.insert(
-                            (owner.meta.key.clone(), listener.rules.name.clone()),
-                            attached.into(),
-                        );
-                    }
-                }
+        let challenges = &mut self.gateways.get_mut(name)?.challenges;
+        challenges.put(&owner.id, ChallengeInputs::new(owner, &mut reader));
+        reader
+            .inputs
+            .extend([key.clone(), root.meta.key.clone()].map(ResolverInput::Policies));
+        let mut backends = RouteBackends {
+            reader: &mut reader,
+            policies: &self.policies,
+            edge: &self.edge,
+            mesh: (mesh, &mut self.mesh_lookups),
+            route: &root.meta,
+            parents: &[&*root.parent],
+            usage: BackendUse::Http,
+            scope: FailoverScope::Gateway,
+            remote: BTreeSet::new(),
+            used: BTreeSet::new(),
+            failures: Vec::new(),
+        };
+        let mut by_listener = BTreeMap::new();
+        for listener in owner.parent.listeners.iter().flatten() {
+            let section = Some(&*listener.name);
+            let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
+            let mut attached = Vec::new();
+            if *key == root.meta.key {
+                attached.extend(self.edge.attach(key, section, levels, &mut backends));
+            } else {
+                // The names of a ListenerSet's listeners are chosen by its own namespace.
+                attached.extend(
+                    self.edge
+                        .attach(&root.meta.key, None, levels, &mut backends),
+                );
+                let set_levels = [PolicyLevel::ListenerSet, PolicyLevel::SetListener];
+                attached.extend(self.edge.attach(key, section, set_levels, &mut backends));
             }
-            policies.backends = Vec::from_iter(backends.used);
+            for closed in self.edge.closed_on(&root.meta.key) {
+                attached.extend(closed.attach(listener.port, &listener.hostname));
+            }
+            if !attached.is_empty() {
+                by_listener.insert(listener.name.clone(), attached.into());
+            }
         }
-        self.listener_policy_inputs.set(name, reader.inputs);
-        policies
+        let policies = OwnerPolicies {
+            gateway: name.clone(),
+            by_listener,
+            backends: backends.used.into_iter().collect(),
+        };
+        self.listener_policy_inputs.set(key, reader.inputs);
+        (!policies.by_listener.is_empty()).then_some(policies)
     }
 
     pub(super) fn update_edge_statuses(&mut self) {
@@ -307,18 +311,10 @@ impl GatewayResolver {
                 .map(|rule| (rule.name.as_deref(), &*rule.policies));
             return Some((&attached.attachment.gateways, rules.collect()));
         }
-        let (kind, name) = match self.objects.gateways.get(key) {
-            Some(gateway) => ("Gateway", &gateway.meta.name),
-            None => (
-                "ListenerSet",
-                &self.objects.listener_sets.get(key)?.meta.name,
-            ),
-        };
-        let parent = self.parents.get(&(kind, name.clone()))?.get(key)?;
-        let policies = self.listener_policies.get(&parent.gateway);
+        let parent = &self.owners.get(key)?.parent;
+        let policies = self.listener_policies.get(key);
         let listeners = parent.listeners.as_ref()?.iter().map(|listener| {
-            let attached =
-                policies.and_then(|all| all.by_listener.get(&(key.clone(), listener.name.clone())));
+            let attached = policies.and_then(|all| all.by_listener.get(&listener.name));
             (
                 Some(&*listener.name),
                 attached.map_or(&[][..], |attached| attached),
@@ -331,15 +327,10 @@ impl GatewayResolver {
         let certificate = self.objects.certificates.get(key)?;
         let conditions =
             |unanswered: Option<&ApiFailure>| self.objects.acme_conditions(certificate, unanswered);
-        let of_gateways = self
-            .listener_policies
-            .iter()
-            .filter_map(|(name, policies)| {
-                Some(gateway_ancestor(
-                    name,
-                    conditions(policies.challenges.certificates.get(key)?.as_ref()),
-                ))
-            });
+        let of_gateways = self.certificate_users.get(key).filter_map(|name| {
+            let failure = self.gateways.get(name)?.challenges.failure(key);
+            Some(gateway_ancestor(name, conditions(failure)))
+        });
         let of_mesh = certificate
             .spec
             .iter()

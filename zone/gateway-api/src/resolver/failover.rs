@@ -19,8 +19,7 @@ use crate::dependencies::ResolverInput;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
 use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
-use crate::gateway::GatewayListeners;
-use crate::model::{ListenerProtocol, ResolvedGateway};
+use crate::model::ResolvedGateway;
 use crate::reference::ApiFailure;
 
 /// The most backends that a condition names.
@@ -124,15 +123,21 @@ impl GatewayResolver {
     /// Resolves the failover of a Gateway whose listeners or policies may have changed, and marks what
     /// depends on it.
     pub(super) fn update_failover(&mut self, name: &NamespacedName) {
-        let gateway = self.gateways.get(name);
-        let new = gateway.and_then(|gateway| self.resolve_failover(gateway));
+        let new = self.resolve_failover(name);
         let table = &mut self.objects.failover.gateways;
         if table.get(name).map(Arc::as_ref) == new.as_ref() {
             return;
         }
         table.remove(name);
         table.extend(new.map(|new| (name.clone(), Arc::new(new))));
-        for owner in gateway.iter().flat_map(|gateway| &gateway.owners) {
+        for owner in self
+            .objects
+            .owners_of(name)
+            .filter_map(|key| self.owners.get(key))
+        {
+            self.listener_policy_inputs
+                .dirty
+                .insert(owner.meta.key.clone());
             let parent = ResolverInput::Parent(owner.kind, owner.meta.name.clone());
             self.route_inputs.invalidate(&parent);
         }
@@ -153,18 +158,18 @@ impl GatewayResolver {
             .extend(changed.map(|own| own.source.resource.key()));
     }
 
-    fn resolve_failover(&self, gateway: &GatewayListeners) -> Option<ResolvedFailover> {
-        let (meta, zone) = (&gateway.gateway.meta, &*self.objects.failover.zone);
+    fn resolve_failover(&self, name: &NamespacedName) -> Option<ResolvedFailover> {
+        let root = self.root(name)?;
+        let meta = &root.meta;
+        let zone = &*self.objects.failover.zone;
         let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
         let attached = self.edge.traffic_policies(&meta.key, None, levels);
         let policy = GlobalTraffic::of_gateway(&attached)?;
         let spec = policy.failover.as_ref().filter(|_| meta.is_global)?;
         let port = spec.port.unwrap_or(Failover::DEFAULT_PORT);
-        let listeners = gateway.owners.iter().flat_map(|owner| &owner.listeners);
-        let conflict = listeners
-            .filter_map(|listener| listener.served())
-            .find(|own| own.port == port && own.protocol != ListenerProtocol::Udp)
-            .map(|own| format!("{} of a {}", own.source.field, own.source.resource.kind));
+        let user = self.gateways.get(name)?.claims.served_on(port);
+        let conflict =
+            user.map(|(owner, index)| format!("spec.listeners[{index}] of a {}", owner.key.kind));
         let others = |zones: &[String]| -> Vec<String> {
             zones.iter().filter(|own| *own != zone).cloned().collect()
         };
@@ -187,7 +192,7 @@ impl GatewayResolver {
             },
             clients,
             conflict,
-            mesh: gateway.gateway.spec.mesh.clone(),
+            mesh: root.parent.mesh.clone(),
         })
     }
 

@@ -64,6 +64,18 @@ fn kuma_targets(policy: &CheckedEdgePolicy) -> impl Iterator<Item = &EdgeTarget>
 }
 
 impl GatewayResolver {
+    /// Returns whether `key` is that of an ACMECertificate with a `mesh`, or of its ACMEStatus.
+    pub(super) fn is_for_mesh_certificate(&self, key: &ResourceKey) -> bool {
+        if !matches!(key.kind.as_str(), "ACMECertificate" | "ACMEStatus") {
+            return false;
+        }
+        let certificate =
+            self.objects
+                .certificates
+                .get(&ResourceKey::new("ACMECertificate", "", &key.name));
+        certificate.is_some_and(|found| found.spec.as_ref().is_ok_and(|spec| spec.mesh.is_some()))
+    }
+
     /// Returns the meshes whose policies changed. Each call looks up the targets and services of the
     /// policies that have Kuma targets.
     pub(super) fn update_kuma(

@@ -212,6 +212,7 @@ impl GatewayResolver {
             self.count_closed(closed, is_added);
         }
         for (listener, is_passthrough) in &attached.attachment.listeners {
+            self.dirty_owners.insert(listener.0.clone());
             let terminated = attached.terminated.as_ref().filter(|_| !is_passthrough);
             let route = terminated.unwrap_or(&attached.route);
             let routes = self.listener_routes.entry(listener.clone()).or_default();

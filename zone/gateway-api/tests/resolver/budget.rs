@@ -57,7 +57,7 @@ fn reason<'a>(zone: &'a Zone, id: &str) -> &'a str {
 }
 
 fn served<'a>(zone: &'a Zone, name: &str) -> Option<&'a ResolvedRoute> {
-    let mut routes = zone.edge().listeners[0].routes.values();
+    let mut routes = zone.listener(0).routes.values();
     routes
         .find(|route| &*route.name.name == name)
         .map(|route| &**route)
@@ -194,7 +194,7 @@ fn listener_set_over_budget_keeps_hostname_only_if_protected() {
     assert_eq!(zone.edge().listeners.len(), 2);
     for kind in ["ListenerSet", "HTTPRoute"] {
         protect(&mut zone, kind, "new");
-        let closed = &zone.edge().listeners[2];
+        let closed = zone.listener(2);
         assert_eq!(&*closed.hostname, "b.com");
         assert!(closed.routes.is_empty());
     }
@@ -221,10 +221,10 @@ fn certificates_of_routes_count_for_listener_set() {
         zone.put(id, &text).put(&secret, &pair.to_string());
     }
     assert_eq!(reason(&zone, newer), EXCEEDED);
-    assert_eq!(zone.edge().listeners[1].certificates.len(), 1);
+    assert_eq!(zone.listener(1).certificates.len(), 1);
     set_budget(&mut zone, "certificates", "3");
     assert_ne!(reason(&zone, newer), EXCEEDED);
-    assert_eq!(zone.edge().listeners[1].certificates.len(), 2);
+    assert_eq!(zone.listener(1).certificates.len(), 2);
 }
 
 #[test]

@@ -160,7 +160,7 @@ fn mesh_service_of_another_namespace_needs_grant() {
 fn endpoint_change_leaves_routes_unchanged_and_prefers_ready_endpoints() {
     let mut zone = zone();
     zone.put(ROUTE, &route_to("{name: shop, port: 80}"));
-    let before = zone.edge().listeners[0].routes.clone();
+    let before = zone.listener(0).routes.clone();
     let terminating = "{address: 10.0.0.1, port: 8080, isTerminating: true}";
     for (others, expected) in [
         (", {address: 10.0.0.2, port: 8080}", "10.0.0.2"),
@@ -173,7 +173,7 @@ fn endpoint_change_leaves_routes_unchanged_and_prefers_ready_endpoints() {
             Vec::from_iter(endpoints.iter().map(|each| each.address.to_string())),
             [expected]
         );
-        assert!(before.ptr_eq(&zone.edge().listeners[0].routes));
+        assert!(before.ptr_eq(&zone.listener(0).routes));
     }
 }
 
@@ -394,6 +394,6 @@ fn undecodable_route_is_reported_and_removed() {
         *key == broken.key && reason.contains("spec.rules"),
         "{key}: {reason}"
     );
-    assert!(zone.edge().listeners[0].routes.is_empty());
+    assert!(zone.listener(0).routes.is_empty());
     assert!(!zone.0.statuses().contains_key(key));
 }

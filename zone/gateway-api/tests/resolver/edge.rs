@@ -181,13 +181,13 @@ fn policy_reaches_only_objects_of_its_namespace_and_origin() {
         .put("AuthenticationPolicy other/foreign global", &spec)
         .put("OpaqueSecret infra/keys", "data: {a: b}")
         .put("OpaqueSecret other/keys global", "data: {a: b}");
-    let attached = &zone.edge().listeners[0].policies;
+    let attached = &zone.listener(0).policies;
     assert_eq!(names(attached), ["global.infra_global"]);
     assert!(attached[0].policy.content.is_err());
     // A route that overrides it must remove the header all the same.
     assert_eq!(attached[0].policy.identity_headers, ["x-client"]);
     zone.put("OpaqueSecret infra/keys global", "data: {a: b}");
-    assert!(zone.edge().listeners[0].policies[0].policy.content.is_ok());
+    assert!(zone.listener(0).policies[0].policy.content.is_ok());
     let conditions = &zone.status("Gateway infra/edge global").conditions;
     assert!(status::find(conditions, "torii.io/AuthenticationPolicyAffected").is_some());
 }
@@ -341,9 +341,7 @@ fn listener_serves_certificate_of_route_once_issued() {
         &pair.to_string(),
     );
     assert_eq!(
-        zone.edge().listeners[1].certificates[0]
-            .server_name
-            .as_deref(),
+        zone.listener(1).certificates[0].server_name.as_deref(),
         Some("shop.example")
     );
     zone.remove("ACMECertificate infra/shop");
@@ -351,7 +349,7 @@ fn listener_serves_certificate_of_route_once_issued() {
 }
 
 fn gateway_policy(zone: &Zone) -> PolicyContent {
-    let policy = &zone.edge().listeners[0].policies[0].policy;
+    let policy = &zone.listener(0).policies[0].policy;
     policy.content.clone().unwrap()
 }
 

@@ -1,7 +1,7 @@
 //! A resolver, and objects written as YAML.
 
 use torii_gateway_api::{
-    FoundService, GatewayResolver, MeshBackend, ResolvedGateway, ResolvedRoute,
+    FoundService, GatewayResolver, MeshBackend, ResolvedGateway, ResolvedListener, ResolvedRoute,
 };
 use torii_resource::gateway_api::status::{self, ApiCondition, ObjectStatus};
 use torii_resource::gateway_api::{NamespacedName, label};
@@ -95,9 +95,14 @@ impl Zone {
             .unwrap()
     }
 
+    /// Returns a listener of [`Self::edge`].
+    pub(crate) fn listener(&self, index: usize) -> &ResolvedListener {
+        self.edge().listeners.iter().nth(index).unwrap()
+    }
+
     /// Returns the only route of the first listener.
     pub(crate) fn route(&self) -> &ResolvedRoute {
-        let routes = &self.edge().listeners[0].routes;
+        let routes = &self.listener(0).routes;
         assert_eq!(routes.len(), 1);
         routes.values().next().unwrap()
     }

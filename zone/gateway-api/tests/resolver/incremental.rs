@@ -10,7 +10,7 @@ use torii_resource::Resource;
 use torii_resource::gateway_api::NamespacedName;
 
 use crate::edge::order;
-use crate::fixture::{lookup, object, origin};
+use crate::fixture::{Zone, lookup, object, origin};
 
 /// Returns several versions of a few objects that refer to each other.
 fn versions() -> Vec<Resource> {
@@ -164,39 +164,153 @@ fn edge_versions() -> Vec<Resource> {
     all
 }
 
+fn key_pair() -> String {
+    let certificate = include_str!("../../../pipeline/tests/tls/prime256v1.crt");
+    let key = include_str!("../../../pipeline/tests/tls/prime256v1.key");
+    serde_json::json!({"certificate": certificate, "key": key}).to_string()
+}
+
+fn listener(name: &str, protocol: &str, hostname: &str, secret: &str) -> String {
+    let tls = format!("{{certificateRefs: [{{name: {secret}}}]}}");
+    format!("{{name: {name}, port: 443, protocol: {protocol}, hostname: '{hostname}', tls: {tls}}}")
+}
+
+const ALLOWS_SETS: &str = "allowedListeners: {namespaces: {from: All}}";
+
+/// Returns versions of ListenerSets that compete for one port.
+fn set_versions() -> Vec<Resource> {
+    let mut all = Vec::new();
+    for id in ["x/a 1", "x/a 4", "x/b 2", "x/c 3", "x/d 3"] {
+        for hostname in ["a.example.com", "b.example.com", "*.example.com", "*"] {
+            let https = listener("l", "HTTPS", hostname, "tls");
+            let unserved = listener("m", "HTTPS", hostname, "other");
+            let http = listener("n", "HTTP", hostname, "tls");
+            for (parent, listeners) in [
+                ("one", format!("{https}, {http}")),
+                ("one", format!("{https}, {unserved}")),
+                ("two", https.clone()),
+                ("one", https),
+                ("one", unserved),
+                ("one", http),
+            ] {
+                let spec = format!("parentRef: {{name: {parent}}}\nlisteners: [{listeners}]");
+                all.push(object(&format!("ListenerSet {id}"), &spec));
+            }
+        }
+    }
+    all
+}
+
+/// Returns versions of what [`set_versions`] depend on, and of what attaches to them.
+fn set_input_versions() -> Vec<Resource> {
+    let route = "parentRefs: [{kind: ListenerSet, name: a}, {kind: ListenerSet, name: b}]";
+    let mut all = vec![
+        object("TLSSecret x/tls", &key_pair()),
+        object("HTTPRoute x/a", route),
+    ];
+    for id in ["Gateway x/one", "Gateway x/one global", "Gateway x/two"] {
+        for listeners in ["", "{name: http, port: 80, protocol: HTTP}"] {
+            all.push(object(
+                id,
+                &format!("listeners: [{listeners}]\n{ALLOWS_SETS}"),
+            ));
+        }
+    }
+    for target in ["kind: Gateway, name: one", "kind: ListenerSet, name: a"] {
+        all.push(object(
+            "AuthenticationPolicy x/open",
+            &format!("targetRefs: [{{{target}}}]\nnone: {{}}"),
+        ));
+    }
+    for (name, secret) in [("p", "tls"), ("q", "tls"), ("r", "other")] {
+        let (certificate, state) = order("a.example.com", secret, &format!("thumbprint: {name}"));
+        all.push(object(&format!("ACMECertificate x/{name}"), &certificate));
+        all.push(object(&format!("ACMEStatus x/{name}"), &state));
+    }
+    all
+}
+
 /// A version, whether its object is stored or removed, and whether the batch ends.
-fn step() -> impl Strategy<Value = (Resource, bool, bool)> {
-    (
-        prop_oneof![select(versions()), select(edge_versions())],
+type Step = (Resource, bool, bool);
+
+fn history(first: Vec<Resource>, second: Vec<Resource>) -> impl Strategy<Value = Vec<Step>> {
+    let step = (
+        prop_oneof![select(first), select(second)],
         proptest::bool::weighted(0.8),
         any::<bool>(),
-    )
+    );
+    proptest::collection::vec(step, 1..60)
+}
+
+fn compare_with_new_resolver(steps: &[Step]) -> Result<(), TestCaseError> {
+    let (mut resolver, mut stored) = (GatewayResolver::default(), BTreeMap::new());
+    for (resource, is_stored, ends_batch) in steps {
+        let current = is_stored.then(|| std::sync::Arc::new(resource.clone()));
+        resolver.put(&resource.key, current.as_ref(), None).unwrap();
+        stored.insert(&resource.key, current);
+        if !ends_batch {
+            continue;
+        }
+        resolver.flush(&lookup, &origin);
+        let mut fresh = GatewayResolver::default();
+        for resource in stored.values().flatten() {
+            fresh.put(&resource.key, Some(resource), None).unwrap();
+        }
+        fresh.flush(&lookup, &origin);
+        prop_assert_eq!(resolver.statuses(), fresh.statuses());
+        prop_assert_eq!(
+            resolver.mesh_policies("default"),
+            fresh.mesh_policies("default")
+        );
+        for name in ["one", "two"].map(|name| NamespacedName::new("x", name)) {
+            prop_assert_eq!(resolver.gateway(&name), fresh.gateway(&name));
+        }
+    }
+    Ok(())
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn result_does_not_depend_on_history(steps in proptest::collection::vec(step(), 1..60)) {
-        let (mut resolver, mut stored) = (GatewayResolver::default(), BTreeMap::new());
-        for (resource, is_stored, ends_batch) in &steps {
-            let current = is_stored.then(|| std::sync::Arc::new(resource.clone()));
-            resolver.put(&resource.key, current.as_ref(), None).unwrap();
-            stored.insert(&resource.key, current);
-            if !ends_batch {
-                continue;
-            }
-            resolver.flush(&lookup, &origin);
-            let mut fresh = GatewayResolver::default();
-            for resource in stored.values().flatten() {
-                fresh.put(&resource.key, Some(resource), None).unwrap();
-            }
-            fresh.flush(&lookup, &origin);
-            prop_assert_eq!(resolver.statuses(), fresh.statuses());
-            prop_assert_eq!(resolver.mesh_policies("default"), fresh.mesh_policies("default"));
-            for name in ["one", "two"].map(|name| NamespacedName::new("x", name)) {
-                prop_assert_eq!(resolver.gateway(&name), fresh.gateway(&name));
-            }
-        }
+    fn result_does_not_depend_on_history(steps in history(versions(), edge_versions())) {
+        compare_with_new_resolver(&steps)?;
     }
+
+    #[test]
+    fn competing_listeners_do_not_depend_on_history(steps in history(set_versions(), set_input_versions())) {
+        compare_with_new_resolver(&steps)?;
+    }
+}
+
+#[test]
+fn new_domain_changes_only_its_listener() {
+    let mut zone = Zone::default();
+    zone.put(
+        "Gateway infra/edge",
+        &format!("listeners: [{{name: http, port: 80, protocol: HTTP}}]\n{ALLOWS_SETS}"),
+    );
+    zone.put("TLSSecret infra/tls", &key_pair());
+    for name in ["b", "c", "a"] {
+        let before = zone.edge().listeners.clone();
+        let hostname = format!("{name}.example.com");
+        let spec = format!(
+            "parentRef: {{name: edge}}\nlisteners: [{}]",
+            listener("l", "HTTPS", &hostname, "tls")
+        );
+        zone.put(&format!("ListenerSet infra/{name}"), &spec);
+        let after = &zone.edge().listeners;
+        assert_eq!(after.changes_since(&before).count(), 1);
+        let added = after.find(443, &hostname).unwrap();
+        assert!(after.of_owner(&added.source.resource.key()).eq([added]));
+    }
+    let listeners = &zone.edge().listeners;
+    assert!(
+        listeners
+            .one_per_port()
+            .map(|listener| listener.port)
+            .eq([80, 443])
+    );
+    assert_eq!(listeners.on_port(443).count(), 3);
+    assert_eq!(listeners.of_gateway().count(), 1);
 }

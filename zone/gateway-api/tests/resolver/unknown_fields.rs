@@ -100,7 +100,7 @@ fn field_of_listener_set_closes_only_its_own_listeners() {
     );
     // It keeps its hostname from the Gateway's listener, and serves no route.
     assert_eq!(served_listeners(&zone), ["open", "plain"]);
-    assert!(zone.edge().listeners[1].routes.is_empty());
+    assert!(zone.listener(1).routes.is_empty());
 }
 
 #[test]

@@ -332,7 +332,7 @@ impl GatewayGroup {
         let api = self
             .api_gateway
             .iter()
-            .flat_map(|gateway| &gateway.listeners);
+            .flat_map(|gateway| gateway.listeners.one_per_port());
         let api = api.map(|listener| listener.port);
         let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).chain(api).collect();
         let mesh = &*tables.mesh;

@@ -114,7 +114,7 @@ impl GatewayGroup {
             return Some((&gateway.key, ports.collect()));
         }
         let gateway = self.api_gateway()?;
-        let listeners = gateway.listeners.iter();
+        let listeners = gateway.listeners.one_per_port();
         let listeners = listeners.filter(|own| own.protocol != ListenerProtocol::Udp);
         let failover = gateway.failover.iter().filter(|policy| policy.receives());
         let ports = listeners.map(|own| own.port);

@@ -109,7 +109,7 @@ fn service_info(service: &ResolvedService) -> DestinationInfo {
 fn udp_listeners(gateway: &ResolvedGateway) -> impl Iterator<Item = (Arc<str>, &ResolvedListener)> {
     gateway
         .listeners
-        .iter()
+        .one_per_port()
         .filter(|listener| port::is_udp(listener))
         .map(|listener| (port::port_name(gateway, listener).into(), listener))
 }

@@ -118,7 +118,7 @@ impl TranslatedPorts {
             let has_udp = input
                 .gateway
                 .listeners
-                .iter()
+                .one_per_port()
                 .any(|other| other.port == first.port && is_udp(other));
             let clients = PortClients::new(
                 first.port,
@@ -274,18 +274,25 @@ fn apply_policies(
     chains: &mut [ir::Chain],
     report: &mut Diagnostics,
 ) {
+    // Without SNI, all listeners of the port share the chain of the first.
+    let mut by_chain: BTreeMap<&ir::Source, Vec<&ResolvedListener>> = BTreeMap::new();
+    for &(_, listener) in listeners {
+        let first = match listener.protocol {
+            ListenerProtocol::Http => listeners[0].1,
+            _ => listener,
+        };
+        by_chain.entry(&first.source).or_default().push(listener);
+    }
     for chain in chains {
-        let matched = &input.api.policies_of_chain(&chain.source).matched;
+        let served = by_chain.get(&chain.source).map_or(&[][..], Vec::as_slice);
+        let matched = &input.api.policies_of(served.iter().copied()).matched;
         match &chain.traffic {
             Traffic::Udp(_) | Traffic::Closed(_) => continue,
             Traffic::Tcp(_) => {}
             Traffic::Http { route_table } => {
                 // Each listener of the chain has its own list of faults.
-                let own = listeners.iter().filter(|(_, own)| {
-                    own.protocol == ListenerProtocol::Http || own.source == chain.source
-                });
-                let counts = own.filter_map(|(_, own)| {
-                    let matched = &input.api.policies_of([*own]).matched;
+                let counts = served.iter().filter_map(|listener| {
+                    let matched = &input.api.policies_of([*listener]).matched;
                     Some(fault_injection::mesh::listener(matched, route_table, report)?.len())
                 });
                 chain.extra_fault_filters = counts.max().unwrap_or(0).saturating_sub(1);

@@ -94,7 +94,7 @@ pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
         .collect();
     let policies = by_age.into_values();
     let single = view.api.iter().flat_map(|api| {
-        let listeners = api.gateway.listeners.iter();
+        let listeners = api.gateway.listeners.of_gateway();
         let own = listeners.map(|listener| api.policies_of([listener]));
         own.filter(|own| !Arc::ptr_eq(own, &api.policies))
     });

@@ -198,7 +198,7 @@ impl Targets<'_> {
                 "Gateway {name} is in mesh {mesh}. Write the policy in that mesh"
             )));
         }
-        let own = gateway.listeners.iter().filter(|one| one.is_of_gateway());
+        let own = gateway.listeners.of_gateway();
         let names: Vec<&str> = own.map(|listener| &*listener.name).collect();
         (!section.is_empty() && !names.contains(&section)).then(|| {
             let names = names.into_iter().filter(|_| is_visible).map(str::to_owned);

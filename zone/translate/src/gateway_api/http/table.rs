@@ -7,8 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_gateway_api::ResolvedListener;
+use torii_ir::edge::Challenges;
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::gateway_api::NamespacedName;
+use torii_resource::hostname::covers;
 use torii_resource::wildcard::covering;
 
 use super::listener::{ListenerRoutes, ListenerSource, address};
@@ -42,34 +45,7 @@ impl ChainHosts {
         context: TableContext<'_>,
     ) {
         let mut changed = table.set_listeners(listeners.iter().map(|listener| {
-            let policies = &context.api.policies_of([*listener]);
-            let common_retry = traffic::common_retry(TableContext {
-                policies,
-                ..context
-            });
-            let settings = TableListener {
-                source: listener.source.clone(),
-                port: listener.port,
-                secure: address(listener).secure,
-                tags: context.view.tags.clone(),
-                policies: policies.clone(),
-                allowed_clients: None,
-                response: ir::HeaderEdits::default(),
-                common_retry: common_retry.map(Arc::new),
-                fallback: None,
-                edge: ListenerEdge {
-                    attached: listener.policies.clone(),
-                    client: chain.client.clone(),
-                    is_masqueraded: crate::edge::client::is_masqueraded(context.view),
-                    verification: chain.client_validation.clone(),
-                    challenges: if address(listener).secure {
-                        BTreeMap::new()
-                    } else {
-                        context.api.gateway.challenges.clone()
-                    },
-                    ..ListenerEdge::default()
-                },
-            };
+            let settings = table_listener(listener, chain, context);
             (listener.hostname.clone(), settings)
         }));
         let mut previous = std::mem::take(&mut self.listeners);
@@ -149,4 +125,54 @@ impl ChainHosts {
             _ => table.remove_host(domain),
         }
     }
+}
+
+fn table_listener(
+    listener: &ResolvedListener,
+    chain: &ir::Chain,
+    context: TableContext<'_>,
+) -> TableListener {
+    let policies = &context.api.policies_of([listener]);
+    let common_retry = traffic::common_retry(TableContext {
+        policies,
+        ..context
+    });
+    TableListener {
+        source: listener.source.clone(),
+        port: listener.port,
+        secure: address(listener).secure,
+        tags: context.view.tags.clone(),
+        policies: policies.clone(),
+        allowed_clients: None,
+        response: ir::HeaderEdits::default(),
+        common_retry: common_retry.map(Arc::new),
+        fallback: None,
+        edge: ListenerEdge {
+            attached: listener.policies.clone(),
+            client: chain.client.clone(),
+            is_masqueraded: crate::edge::client::is_masqueraded(context.view),
+            verification: chain.client_validation.clone(),
+            challenges: challenges(listener, context),
+            ..ListenerEdge::default()
+        },
+    }
+}
+
+/// Returns only the challenges that a listener answers, so that those of other domains do not change it.
+fn challenges(listener: &ResolvedListener, context: TableContext<'_>) -> Challenges {
+    let all = &context.api.gateway.challenges;
+    let mut answered = Challenges::new();
+    if address(listener).secure {
+        return answered;
+    }
+    if listener.hostname.starts_with('*') {
+        for (hostname, challenge) in all {
+            if covers(&listener.hostname, hostname) {
+                answered.insert(hostname.clone(), challenge.clone());
+            }
+        }
+    } else if let Some(challenge) = all.get(&listener.hostname) {
+        answered.insert(listener.hostname.clone(), challenge.clone());
+    }
+    answered
 }
