@@ -134,11 +134,7 @@ impl GatewayApiStatus {
         } else {
             self.proxies(&mut state, &view, resolved.revision)
         };
-        let listeners = resolved
-            .gateways
-            .values()
-            .flat_map(|gateway| &gateway.listeners);
-        let warnings = state.certificates.check(listeners, clock::now());
+        let warnings = state.certificates.check(&resolved.gateways, clock::now());
         state.tracker.set_listener_warnings(warnings);
         let resource = |key: &_| view.get(key).cloned();
         let statuses = state.tracker.update(&resolved, proxies, resource);

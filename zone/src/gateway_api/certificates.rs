@@ -2,22 +2,26 @@
 //! randomness.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use jiff::Timestamp;
 
+use torii_api_types::gateway_api::changed_entries;
 use torii_auth::Validity;
 use torii_auth::validity::limiting_intermediate;
-use torii_gateway_api::{ResolvedCertificate, ResolvedListener};
-use torii_ir::ResourceRef;
+use torii_gateway_api::{ResolvedListener, ResolvedListeners};
 use torii_resource::ResourceKey;
 use torii_translate::tls::listener_mismatch;
 
+use super::tracker::ResolvedGateways;
+
 /// The warnings of the listeners that have any, by Gateway or ListenerSet and then by listener name.
-pub(super) type ListenerWarnings = BTreeMap<ResourceKey, BTreeMap<Arc<str>, CertificateWarning>>;
+pub(super) type ListenerWarnings = OrdMap<ResourceKey, BTreeMap<Arc<str>, CertificateWarning>>;
 
 /// What is wrong with the certificates of a listener.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CertificateWarning {
     pub(super) message: String,
     /// Whether one has expired or is not valid yet.
@@ -26,62 +30,153 @@ pub(super) struct CertificateWarning {
     pub(super) is_rejected: bool,
 }
 
-/// Checks certificates, and parses each only once.
+/// A listener, and the validity of each of its certificates.
+#[derive(Debug)]
+struct DatedListener {
+    listener: Arc<ResolvedListener>,
+    validities: Vec<Option<Validity>>,
+}
+
+/// The key of a Gateway or ListenerSet, and the name of a listener.
+type ListenerKey = (ResourceKey, Arc<str>);
+
+fn key_of(listener: &ResolvedListener) -> ListenerKey {
+    (listener.source.resource.key(), Arc::clone(&listener.name))
+}
+
+/// Checks the listeners that have changed, and all of them when the time passes a date of a certificate.
 #[derive(Debug, Default)]
 pub(super) struct CertificateChecker {
-    /// By TLSSecret.
-    parsed: BTreeMap<ResourceRef, (Arc<ResolvedCertificate>, Option<Validity>)>,
+    gateways: ResolvedGateways,
+    listeners: BTreeMap<ListenerKey, DatedListener>,
+    warnings: ListenerWarnings,
+    /// The times for which `warnings` is right.
+    period: Range<Timestamp>,
 }
 
 impl CertificateChecker {
-    /// Returns the warnings about the certificates of `listeners` at the time `now`.
-    pub(super) fn check<'a>(
+    /// Returns the warnings about the certificates of `gateways` at the time `now`.
+    pub(super) fn check(
         &mut self,
-        listeners: impl Iterator<Item = &'a ResolvedListener>,
+        gateways: &ResolvedGateways,
         now: Timestamp,
     ) -> ListenerWarnings {
-        let mut previous = std::mem::take(&mut self.parsed);
-        let mut warnings = ListenerWarnings::new();
-        for listener in listeners {
-            let mut found = Vec::from_iter(listener_mismatch(listener));
-            let is_mismatch = !found.is_empty();
-            let mut is_outdated = false;
-            for resolved in &listener.certificates {
-                let secret = &resolved.source.resource;
-                let (_, validity) = self.parsed.entry(secret.clone()).or_insert_with(|| {
-                    let unchanged = previous.remove(secret).filter(|(old, _)| old == resolved);
-                    unchanged.unwrap_or_else(|| {
-                        let chain = resolved.certificate.chain.as_bytes();
-                        (resolved.clone(), Validity::common_to_pem(chain))
-                    })
-                });
-                is_outdated |= validity
-                    .is_some_and(|validity| now < validity.from || validity.is_expired(now));
-                if let Some(problem) = validity.and_then(|validity| date_problem(validity, now)) {
-                    let secret = &resolved.secret;
-                    let intermediate = validity
-                        .filter(|validity| validity.from <= now)
-                        .and_then(|_| limiting_intermediate(resolved.certificate.chain.as_bytes()));
-                    let certificate = intermediate.map_or_else(
-                        || "certificate".to_owned(),
-                        |subject| format!("intermediate CA {subject:?}"),
-                    );
-                    found.push(format!(
-                        "the {certificate} in Secret {secret} {problem}: replace it"
-                    ));
-                }
-            }
-            if !found.is_empty() {
-                let owner = warnings.entry(listener.source.resource.key()).or_default();
-                let warning = CertificateWarning {
-                    message: found.join("; "),
-                    is_outdated,
-                    is_rejected: is_outdated || is_mismatch,
-                };
-                owner.insert(listener.name.clone(), warning);
+        let previous = std::mem::replace(&mut self.gateways, gateways.clone());
+        let none = ResolvedListeners::default();
+        let mut removed = Vec::new();
+        let mut added = Vec::new();
+        for (name, current) in changed_entries(&previous, gateways) {
+            let before = previous
+                .get(name)
+                .map_or(&none, |gateway| &gateway.listeners);
+            let after = current.map_or(&none, |gateway| &gateway.listeners);
+            for change in after.changes_since(before) {
+                removed.extend(change.before.cloned());
+                added.extend(change.after.cloned());
             }
         }
-        warnings
+        self.update(&removed, &added, now)
+    }
+
+    /// A changed listener is in both `removed` and `added`.
+    fn update(
+        &mut self,
+        removed: &[Arc<ResolvedListener>],
+        added: &[Arc<ResolvedListener>],
+        now: Timestamp,
+    ) -> ListenerWarnings {
+        let mut dirty = Vec::new();
+        let mut parsed: BTreeMap<&str, Option<Validity>> = BTreeMap::new();
+        for listener in removed {
+            let key = key_of(listener);
+            if let Some(old) = self.listeners.remove(&key) {
+                let chains = listener
+                    .certificates
+                    .iter()
+                    .map(|resolved| resolved.certificate.chain.as_str());
+                parsed.extend(chains.zip(old.validities));
+            }
+            dirty.push(key);
+        }
+        for listener in added {
+            let mut validities = Vec::with_capacity(listener.certificates.len());
+            for resolved in &listener.certificates {
+                let chain = resolved.certificate.chain.as_str();
+                validities.push(
+                    *parsed
+                        .entry(chain)
+                        .or_insert_with(|| Validity::common_to_pem(chain.as_bytes())),
+                );
+            }
+            dirty.push(key_of(listener));
+            self.listeners.insert(
+                key_of(listener),
+                DatedListener {
+                    listener: Arc::clone(listener),
+                    validities,
+                },
+            );
+        }
+        if !self.period.contains(&now) {
+            self.period = Timestamp::MIN..Timestamp::MAX;
+            dirty.extend(self.listeners.keys().cloned());
+        }
+        for key in dirty {
+            self.check_listener(key, now);
+        }
+        self.warnings.clone()
+    }
+
+    fn check_listener(&mut self, key: ListenerKey, now: Timestamp) {
+        let mut of_owner = self.warnings.remove(&key.0).unwrap_or_default();
+        of_owner.remove(&key.1);
+        if let Some(dated) = self.listeners.get(&key) {
+            for validity in dated.validities.iter().flatten() {
+                for date in [validity.from, validity.warning_start(), validity.until] {
+                    if date <= now {
+                        self.period.start = self.period.start.max(date);
+                    } else {
+                        self.period.end = self.period.end.min(date);
+                    }
+                }
+            }
+            if let Some(warning) = dated.warning(now) {
+                of_owner.insert(key.1, warning);
+            }
+        }
+        if !of_owner.is_empty() {
+            self.warnings.insert(key.0, of_owner);
+        }
+    }
+}
+
+impl DatedListener {
+    fn warning(&self, now: Timestamp) -> Option<CertificateWarning> {
+        let mut found: Vec<_> = listener_mismatch(&self.listener).into_iter().collect();
+        let is_mismatch = !found.is_empty();
+        let mut is_outdated = false;
+        for (resolved, validity) in self.listener.certificates.iter().zip(&self.validities) {
+            is_outdated |=
+                validity.is_some_and(|validity| now < validity.from || validity.is_expired(now));
+            if let Some(problem) = validity.and_then(|validity| date_problem(validity, now)) {
+                let secret = &resolved.secret;
+                let intermediate = validity
+                    .filter(|validity| validity.from <= now)
+                    .and_then(|_| limiting_intermediate(resolved.certificate.chain.as_bytes()));
+                let certificate = intermediate.map_or_else(
+                    || "certificate".to_owned(),
+                    |subject| format!("intermediate CA {subject:?}"),
+                );
+                found.push(format!(
+                    "the {certificate} in Secret {secret} {problem}: replace it"
+                ));
+            }
+        }
+        (!found.is_empty()).then(|| CertificateWarning {
+            message: found.join("; "),
+            is_outdated,
+            is_rejected: is_outdated || is_mismatch,
+        })
     }
 }
 
@@ -102,7 +197,8 @@ mod tests {
     use std::time::Duration;
 
     use torii_auth::tls::Ca;
-    use torii_gateway_api::ListenerProtocol;
+    use torii_gateway_api::{ListenerProtocol, ResolvedCertificate};
+    use torii_ir::ResourceRef;
     use torii_ir::tls::ServerCertificate;
     use torii_resource::gateway_api::NamespacedName;
 
@@ -142,15 +238,21 @@ mod tests {
             tls_options: None,
             ordered_hostnames: Vec::new(),
             policies: Arc::default(),
-            routes: imbl::OrdMap::new(),
+            routes: OrdMap::new(),
         }
     }
 
     #[test]
     fn warning_follows_time_and_renewal() {
         let mut checker = CertificateChecker::default();
+        let mut known = Vec::new();
         let mut warning = |listener: &ResolvedListener, day| {
-            let mut warnings = checker.check([listener].into_iter(), at(day));
+            let before = std::mem::replace(&mut known, vec![Arc::new(listener.clone())]);
+            let mut warnings = if before == known {
+                checker.update(&[], &[], at(day))
+            } else {
+                checker.update(&before, &known, at(day))
+            };
             let edge = warnings.remove(&ResourceKey::new("Gateway", "", "edge.shop"));
             edge.map(|edge| edge["https"].message.clone())
         };

@@ -2,6 +2,7 @@
 //! Pure: no I/O, clock or randomness.
 
 mod edge;
+mod listeners;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,24 +12,22 @@ use imbl::OrdMap;
 use torii_api_types::gateway_api::{
     ApiObjectId, CONFIGURED, StatusMap, changed_entries, reason, unknown,
 };
-use torii_gateway_api::{ResolvedGateway, RouteKind};
-use torii_ir::ResourceRef;
+use torii_gateway_api::ResolvedGateway;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, ObjectStatus, PROGRAMMED, ParentStatus,
     RESOLVED_REFS, find,
 };
-use torii_resource::gateway_api::{EDGE_KINDS, ListenerSet, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{ListenerSet, NamespacedName, SourceMeta};
 use torii_resource::{Interner, Resource, ResourceKey, Revision};
-
-use torii_translate::{listener_uses, route_uses};
 
 use super::certificates::ListenerWarnings;
 use super::conditions::{GatewayProxies, MAX_MESSAGE_CHARS};
+use listeners::{route_ref, uses, withheld_listener};
 
 const GATEWAY: &str = "Gateway";
 const LISTENER_SET: &str = "ListenerSet";
 
-type ResolvedGateways = OrdMap<NamespacedName, Arc<ResolvedGateway>>;
+pub(super) type ResolvedGateways = OrdMap<NamespacedName, Arc<ResolvedGateway>>;
 
 /// The resolver's statuses, whose effects are in all published snapshots.
 #[derive(Clone, Debug, Default)]
@@ -87,17 +86,26 @@ pub(super) struct StatusTracker {
 impl StatusTracker {
     /// Sets the warnings that the `ResolvedRefs` condition of each listener shows.
     pub(super) fn set_listener_warnings(&mut self, warnings: ListenerWarnings) {
-        let keys = warnings.keys().chain(self.listener_warnings.keys());
-        let changed = keys.filter(|key| warnings.get(key) != self.listener_warnings.get(key));
-        // The dependents of a Gateway include itself, its ListenerSets and all their routes.
-        let gateways = changed.filter_map(|key| self.objects.get(key)?.parents.first());
-        self.dirty.extend(
-            gateways
-                .filter_map(|gateway| self.dependents.get(gateway))
-                .flatten()
-                .cloned(),
-        );
+        for (key, _) in changed_entries(&self.listener_warnings, &warnings) {
+            let affected = self.with_dependents(key);
+            self.dirty.extend(affected);
+        }
         self.listener_warnings = warnings;
+    }
+
+    /// Returns the keys of a Gateway or ListenerSet, and of what is attached to it.
+    fn with_dependents(&self, key: &ResourceKey) -> Vec<Arc<ResourceKey>> {
+        let Some((shared, object)) = self.objects.get_key_value(key) else {
+            return Vec::new();
+        };
+        let parent = to_parent(&object.id.kind, object.id.name.clone());
+        let dependents = parent.and_then(|parent| self.dependents.get(&parent));
+        dependents
+            .into_iter()
+            .flatten()
+            .chain([shared])
+            .cloned()
+            .collect()
     }
 
     /// Returns the statuses for new inputs. `resource` reads from a store that is no older than
@@ -144,7 +152,7 @@ impl StatusTracker {
         let mut conditions = status.parents.iter().flat_map(|parent| &parent.conditions);
         let is_ordering = conditions.any(|own| own.r#type == ISSUED && is_unknown(own));
         let invalid = invalid_listeners(status);
-        self.wait_for_certificates(&id, invalid.as_ref(), revision);
+        self.wait_for_certificates(&key, &id, invalid.as_ref(), revision);
         let previous = self.unlink(&key);
         let same = previous.as_ref().filter(|previous| {
             (&previous.id, previous.generation, &previous.parents) == (&id, generation, &parents)
@@ -174,6 +182,7 @@ impl StatusTracker {
     /// Makes a parent and its routes wait for Envoy again if a listener has just got its first certificate.
     fn wait_for_certificates(
         &mut self,
+        parent: &ResourceKey,
         id: &ApiObjectId,
         invalid: Option<&InvalidListeners>,
         revision: Revision,
@@ -183,15 +192,7 @@ impl StatusTracker {
         if !before.any(|(name, is_pending): (&String, _)| *is_pending && is_usable(name)) {
             return;
         }
-        let parent = to_parent(&id.kind, id.name.clone());
-        let dependents = parent.and_then(|parent| self.dependents.get(&parent));
-        let own = self.objects.iter().filter(|(_, own)| own.id == *id);
-        let keys: Vec<_> = own
-            .map(|(key, _)| key)
-            .chain(dependents.into_iter().flatten())
-            .cloned()
-            .collect();
-        for key in keys {
+        for key in self.with_dependents(parent) {
             if let Some(object) = self.objects.get_mut(&key) {
                 object.since = revision;
             }
@@ -258,7 +259,7 @@ impl StatusTracker {
         let delivery = |name: &NamespacedName, listener: Option<&str>| {
             proxies_of(name).delivery(|resource| {
                 let gateway = gateways.get(name);
-                gateway.is_none_or(|gateway| uses(gateway, key, listener, resource))
+                gateway.is_none_or(|gateway| uses(gateway, key, object, listener, resource))
             })
         };
         let (id, since) = (&object.id, object.since);
@@ -267,13 +268,15 @@ impl StatusTracker {
                 let gateway = accepting_gateway(parent)?;
                 let section = parent.parent_ref.section_name.as_deref();
                 let resolved = gateways.get(&gateway).map(Arc::as_ref);
-                self.unusable_listener(key, id, parent, resolved)
+                self.unusable_listener(key, object, parent, resolved)
                     .or_else(|| proxies_of(&gateway).withheld(CONFIGURED, key, ""))
                     .or_else(|| {
                         let delivery = delivery(&gateway, section);
                         let closed = delivery.closing_rejection.filter(|_| {
                             let found = resolved.zip(route_ref(key));
-                            found.is_some_and(|(gateway, route)| edge::has_policy(gateway, &route))
+                            found.is_some_and(|(gateway, route)| {
+                                edge::has_policy(&object.parent_listeners(gateway), &route)
+                            })
                         });
                         Some(closed.map_or_else(
                             || delivery.configured(&gateway, since),
@@ -372,14 +375,14 @@ impl StatusTracker {
     fn unusable_listener(
         &self,
         key: &ResourceKey,
-        route: &ApiObjectId,
+        route: &TrackedObject,
         parent: &ParentStatus,
         gateway: Option<&ResolvedGateway>,
     ) -> Option<ApiCondition> {
         if self.invalid_listeners.is_empty() && self.listener_warnings.is_empty() {
             return None;
         }
-        let (kind, name) = parent.parent_ref.target(&route.name.namespace)?;
+        let (kind, name) = parent.parent_ref.target(&route.id.name.namespace)?;
         let section = parent.parent_ref.section_name.as_ref();
         let reference = route_ref(key)?;
         let invalid = [false, true].into_iter().find_map(|global| {
@@ -388,14 +391,14 @@ impl StatusTracker {
                 .get(&ApiObjectId { kind, name, global })
         });
         let is_invalid = |name: &str| invalid.is_some_and(|invalid| invalid.contains_key(name));
-        let mut usable = gateway
-            .iter()
-            .flat_map(|gateway| &gateway.listeners)
-            .filter(|listener| {
-                section.is_none_or(|section| **section == *listener.name)
-                    && listener.routes.contains_key(&reference)
-                    && !is_invalid(&listener.name)
-            });
+        let listeners = gateway
+            .map(|gateway| route.parent_listeners(gateway))
+            .unwrap_or_default();
+        let mut usable = listeners.iter().filter(|listener| {
+            section.is_none_or(|section| **section == *listener.name)
+                && listener.routes.contains_key(&reference)
+                && !is_invalid(&listener.name)
+        });
         let unusable = |cause: &str| {
             let message = format!("{cause}; see the status of {kind} {name}");
             ApiCondition::new(CONFIGURED, false, reason::INVALID, message)
@@ -425,50 +428,6 @@ impl StatusTracker {
             rejected.name
         )))
     }
-}
-
-/// Returns `Programmed` for the listener `name` of a Gateway or ListenerSet, if Envoy rejects it.
-fn withheld_listener(
-    proxies: &GatewayProxies,
-    gateway: Option<&Arc<ResolvedGateway>>,
-    key: &ResourceKey,
-    name: &str,
-) -> Option<ApiCondition> {
-    proxies.withheld(PROGRAMMED, key, "")?;
-    let mut listeners = gateway?.listeners.iter();
-    let listener = listeners
-        .find(|listener| *listener.name == *name && listener.source.resource.key() == *key)?;
-    proxies.withheld(PROGRAMMED, key, &listener.source.field)
-}
-
-fn route_ref(key: &ResourceKey) -> Option<ResourceRef> {
-    Some(ResourceRef {
-        kind: RouteKind::of(key)?.name(),
-        mesh: key.mesh.as_str().into(),
-        name: key.name.as_str().into(),
-    })
-}
-
-/// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
-/// with that name count.
-fn uses(gateway: &ResolvedGateway, key: &ResourceKey, name: Option<&str>, xds: &str) -> bool {
-    if EDGE_KINDS.contains(&key.kind.as_str()) {
-        return edge::uses(gateway, key, xds);
-    }
-    let mut listeners = gateway
-        .listeners
-        .iter()
-        .filter(|listener| name.is_none_or(|name| *name == *listener.name));
-    let Some(route) = route_ref(key) else {
-        return listeners.any(|listener| {
-            listener.source.resource.key() == *key && listener_uses(gateway, listener, xds)
-        });
-    };
-    listeners.any(|listener| {
-        let attached = listener.routes.get(&route);
-        attached
-            .is_some_and(|route| listener_uses(gateway, listener, xds) || route_uses(route, xds))
-    })
 }
 
 fn to_parent(kind: &str, name: NamespacedName) -> Option<Parent> {

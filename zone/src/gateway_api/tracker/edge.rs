@@ -61,9 +61,9 @@ fn attached(listener: &ResolvedListener) -> impl Iterator<Item = &AttachedPolicy
     listener.policies.iter().chain(of_rules)
 }
 
-/// Returns whether a policy applies to a route on some listener of `gateway`.
-pub(super) fn has_policy(gateway: &ResolvedGateway, route: &ResourceRef) -> bool {
-    gateway.listeners.iter().any(|listener| {
+/// Returns whether a policy applies to a route on one of `listeners`.
+pub(super) fn has_policy(listeners: &[&ResolvedListener], route: &ResourceRef) -> bool {
+    listeners.iter().any(|listener| {
         listener.routes.get(route).is_some_and(|route| {
             !listener.policies.is_empty()
                 || route.rules.iter().any(|rule| !rule.policies.is_empty())

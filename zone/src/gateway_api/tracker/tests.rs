@@ -248,7 +248,7 @@ fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
     fixture.put(GATEWAY, "edge", status);
     fixture.update(connected(&[Some(3)]));
     let key = ResourceKey::new(GATEWAY, "", "edge.shop");
-    let expired = [(
+    let expired: [(_, BTreeMap<Arc<str>, _>); 1] = [(
         key,
         [(
             "http".into(),
@@ -259,7 +259,10 @@ fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
         )]
         .into(),
     )];
-    for (warnings, message) in [(expired.into(), "expired"), (ListenerWarnings::new(), "")] {
+    for (warnings, message) in [
+        (expired.into_iter().collect(), "expired"),
+        (ListenerWarnings::new(), ""),
+    ] {
         fixture.tracker.set_listener_warnings(warnings);
         assert_eq!(fixture.update(connected(&[Some(3)])), ["edge True"]);
         let listener = fixture
