@@ -7,6 +7,7 @@
 mod addresses;
 mod apply;
 mod available_services;
+mod backend_hosts;
 mod contents;
 mod context;
 mod counts;

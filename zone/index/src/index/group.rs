@@ -19,6 +19,7 @@ use torii_resource::targetref::{
 };
 use torii_status_proto::status::v1::{ServedGateway, ServedListener};
 
+use crate::index::backend_hosts::BackendHosts;
 use crate::index::context::CrossMeshContext;
 use crate::index::tables::{ReferencedNames, Tables};
 use crate::model::{
@@ -56,6 +57,7 @@ pub(super) struct GatewayGroup {
     /// of the proxies and no routes.
     api_name: Option<NamespacedName>,
     api_gateway: Option<Arc<ResolvedGateway>>,
+    backend_hosts: BackendHosts,
     route_policies: RoutePolicies,
     /// Those of the whole mesh, if the group serves a MeshGateway.
     edge_policies: Arc<MeshEdgePolicies>,
@@ -92,6 +94,7 @@ impl GatewayGroup {
             gateway: None,
             api_name: claimed_gateway(&proxy.tags),
             api_gateway: None,
+            backend_hosts: BackendHosts::default(),
             route_policies: RoutePolicies::default(),
             edge_policies: Arc::default(),
             listeners: Vec::new(),
@@ -243,6 +246,8 @@ impl GatewayGroup {
             .iter()
             .flat_map(|gateway| gateway.mesh_services.keys());
         now.extend(used.map(|(service, _)| service.clone()));
+        self.backend_hosts
+            .update(self.api_gateway.as_deref(), api_gateway.map(Arc::as_ref));
         self.api_gateway = api_gateway.cloned();
         for service in now.symmetric_difference(&self.target_ref_services) {
             let count = self.services.entry(service.clone()).or_default();
@@ -336,11 +341,7 @@ impl GatewayGroup {
         let api = api.map(|listener| listener.port);
         let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).chain(api).collect();
         let mesh = &*tables.mesh;
-        let backends = self
-            .api_gateway
-            .iter()
-            .flat_map(|own| own.services.values());
-        let hosts = backends.filter_map(|service| service.external_address.as_ref());
+        let hosts = self.backend_hosts.resolved(&context.hosts).into_iter();
         let non_local: BTreeSet<(IpAddr, u32)> = self
             .services
             .keys()
@@ -364,6 +365,7 @@ impl GatewayGroup {
             let by_hostname = names.flat_map(|name| tables.services.at_name(name));
             let mut local = tables.services.at_ip(ip).chain(by_hostname);
             non_local.contains(&(ip, port))
+                || self.backend_hosts.contains(ip, port)
                 || local.any(|(endpoint_port, service)| {
                     endpoint_port == port && self.services.contains_key(service)
                 })
