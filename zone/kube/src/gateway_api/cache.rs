@@ -11,7 +11,6 @@ use torii_resource::gateway_api::{
     CONTROLLER, Gateway, GatewayClass, KubernetesNamespace, ObjectRef,
 };
 
-use super::GatewayDefinition;
 use super::backend_service::{SidecarInbounds, SliceEndpoints, with_endpoints};
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
@@ -19,6 +18,7 @@ use super::owner::ResourceOwner;
 use super::references::grants_secret;
 use super::selection::{ObjectLinks, Selection, neighbors};
 use super::watches::ClusterEvent;
+use super::{GatewayDefinition, GatewayPort};
 use crate::policy_ports::PortTarget;
 
 /// What may be out of date because of changes to the cache.
@@ -32,6 +32,9 @@ pub(super) struct CacheChanges {
     pub(super) definitions: BTreeSet<WatchedKey>,
 }
 
+/// A port of a ListenerSet, and whether it has an HTTPS listener.
+type SetPort = (GatewayPort, bool);
+
 /// The cluster as one controller sees it.
 pub(super) struct ClusterCache {
     pub(super) target: SyncTarget,
@@ -41,6 +44,8 @@ pub(super) struct ClusterCache {
     have_gateways_changed: bool,
     /// The targets of each ClientTrafficPolicy that turns HTTP/3 on.
     port_targets: BTreeMap<WatchedKey, Vec<PortTarget>>,
+    /// The number of accepted listeners that the ListenerSets of each Gateway have on a port.
+    set_ports: BTreeMap<WatchedKey, BTreeMap<SetPort, usize>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
     /// This cluster's GatewayClasses in the control plane. One that is deleted still selects its Gateways.
@@ -61,6 +66,7 @@ impl ClusterCache {
             is_shared,
             have_gateways_changed: false,
             port_targets: BTreeMap::new(),
+            set_ports: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
             stored_classes: BTreeSet::new(),
@@ -116,8 +122,9 @@ impl ClusterCache {
             self.changes.statuses.insert(key.clone());
         }
         if key.kind == WatchedKind::ListenerSet && (!is_same || ports(&old) != ports(&new)) {
-            let parents = self.selection.parents(&key).iter().chain(&links.parents);
-            self.changes.definitions.extend(parents.cloned());
+            let old_parents = self.selection.parents(&key).to_vec();
+            self.count_ports(&old_parents, old.as_ref(), false);
+            self.count_ports(&links.parents, new.as_ref(), true);
         }
         if !is_same {
             if let Some(CachedObject::Slice(slice)) = &old {
@@ -146,6 +153,40 @@ impl ClusterCache {
         if let Some(new) = new {
             self.objects.insert(key, new);
         }
+    }
+
+    /// Adds the ports of a ListenerSet to its Gateway, or removes them.
+    fn count_ports(&mut self, gateways: &[WatchedKey], set: Option<&CachedObject>, is_added: bool) {
+        let Some(CachedObject::Api(set)) = set else {
+            return;
+        };
+        let https = policies::https_ports(set, None);
+        for gateway in gateways {
+            let mut counts = self.set_ports.remove(gateway).unwrap_or_default();
+            for port in &set.ports {
+                let entry = (*port, https.contains(port));
+                let before = counts.remove(&entry).unwrap_or_default();
+                let after = if is_added {
+                    before + 1
+                } else {
+                    before.saturating_sub(1)
+                };
+                if after > 0 {
+                    counts.insert(entry, after);
+                }
+            }
+            if !counts.is_empty() {
+                self.set_ports.insert(gateway.clone(), counts);
+            }
+            self.changes.definitions.insert(gateway.clone());
+        }
+    }
+
+    fn ports_of_sets(&self, gateway: &WatchedKey) -> impl Iterator<Item = &SetPort> {
+        self.set_ports
+            .get(gateway)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
     }
 
     fn index_slice(&mut self, key: &WatchedKey, slice: &SliceEndpoints, is_present: bool) {
@@ -383,13 +424,11 @@ impl ClusterCache {
         let gateway = self
             .api_object(key)
             .filter(|_| self.selection.contains(key))?;
-        let sets = self.selection.needs(key);
-        let sets: Vec<_> = sets
-            .take_while(|key| key.kind == WatchedKind::ListenerSet)
-            .filter_map(|key| self.api_object(key))
-            .collect();
-        let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
-        let http3 = self.http3_ports(key, gateway, &sets);
+        let listening = self
+            .ports_of_sets(key)
+            .map(|(port, _)| port)
+            .chain(&gateway.ports);
+        let http3 = self.http3_ports(key, gateway);
         let spec: Gateway = gateway.spec();
         // Without the parameters of its class, the Deployment and the Service must stay as they are.
         if self.is_lost_class(&WatchedKind::GatewayClass.key("", &spec.gateway_class_name)) {
@@ -427,7 +466,7 @@ fn is_permitted(
         || is_granted()
 }
 
-fn ports(object: &Option<CachedObject>) -> &[super::GatewayPort] {
+fn ports(object: &Option<CachedObject>) -> &[GatewayPort] {
     match object {
         Some(CachedObject::Api(object)) => &object.ports,
         _ => &[],

@@ -26,12 +26,16 @@ impl ClusterCache {
             WatchedKind::ConfigMap => {
                 self.mark_changed(&WatchedKind::ConfigMapData.key(&key.namespace, &key.name));
             }
-            WatchedKind::GatewayClass | WatchedKind::Gateway | WatchedKind::ListenerSet => {
+            WatchedKind::GatewayClass | WatchedKind::Gateway => {
                 self.have_gateways_changed = self.is_shared;
             }
-            kind if kind.is_route() && self.is_shared => {
-                let policies = self.selection.needs(key).filter(|key| key.kind.is_edge());
-                self.reconsider(policies.cloned().collect());
+            kind if (kind.is_route() || kind == WatchedKind::ListenerSet) && self.is_shared => {
+                let routes = self.selection.needs(key).filter(|key| key.kind.is_route());
+                let needed = routes
+                    .chain([key])
+                    .flat_map(|target| self.selection.needs(target));
+                let policies = needed.filter(|key| key.kind.is_edge()).cloned().collect();
+                self.reconsider(policies);
             }
             WatchedKind::Edge(_) => {
                 self.selection.touch(key.clone());
@@ -143,35 +147,38 @@ impl ClusterCache {
     }
 
     /// Returns the UDP ports of the HTTPS listeners that serve HTTP/3.
-    pub(super) fn http3_ports(
-        &self,
-        key: &WatchedKey,
-        gateway: &ApiObject,
-        sets: &[&ApiObject],
-    ) -> Vec<GatewayPort> {
+    pub(super) fn http3_ports(&self, key: &WatchedKey, gateway: &ApiObject) -> Vec<GatewayPort> {
         let targets = self.port_targets_of(key, gateway);
-        let mut ports = Vec::new();
+        let mut ports: Vec<GatewayPort> = Vec::new();
         for target in targets.filter(|target| target.failover_port.is_none()) {
             let section = target.reference.section_name.as_deref();
-            let sets = sets.iter().filter(|_| section.is_none());
-            for owner in sets.chain([&gateway]) {
-                let spec: Value = owner.spec();
-                let is_selected = |port: &&GatewayPort| {
-                    items(&spec["listeners"]).any(|listener| {
-                        listener["protocol"] == "HTTPS"
-                            && listener["port"] == port.number
-                            && section.is_none_or(|name| listener["name"] == name)
-                    })
-                };
-                let selected = owner.ports.iter().filter(is_selected);
-                ports.extend(selected.map(|port| GatewayPort {
-                    is_udp: true,
-                    ..*port
-                }));
+            ports.extend(https_ports(gateway, section));
+            if section.is_none() {
+                ports.extend(
+                    self.ports_of_sets(key)
+                        .filter_map(|(port, is_https)| is_https.then_some(*port)),
+                );
             }
+        }
+        for port in &mut ports {
+            port.is_udp = true;
         }
         ports
     }
+}
+
+/// Returns the ports of an object's HTTPS listeners, or of the one with the name `section`.
+pub(super) fn https_ports(owner: &ApiObject, section: Option<&str>) -> Vec<GatewayPort> {
+    let spec: Value = owner.spec();
+    let mut ports = owner.ports.clone();
+    ports.retain(|port| {
+        items(&spec["listeners"]).any(|listener| {
+            listener["protocol"] == "HTTPS"
+                && listener["port"] == port.number
+                && section.is_none_or(|name| listener["name"] == name)
+        })
+    });
+    ports
 }
 
 fn gateway_of(target: &PortTarget) -> WatchedKey {
