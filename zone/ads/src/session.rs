@@ -20,6 +20,7 @@
 mod ack;
 mod error_detail;
 mod examination;
+mod in_flight;
 mod new_listeners;
 mod path_tables;
 mod pending;

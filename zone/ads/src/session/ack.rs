@@ -17,7 +17,8 @@ use torii_render::{TypeUrl, for_error_detail, without_logs};
 use crate::message::{Acknowledgement, ProxyEvent, SessionAction};
 
 use super::error_detail::{lacks_reason, sanitize_error_detail};
-use super::type_state::{InFlightResponse, Quarantined};
+use super::in_flight::InFlightResponse;
+use super::type_state::Quarantined;
 use super::{Session, XdsVariant, is_wildcard_type, warming};
 
 impl Session {
@@ -28,7 +29,7 @@ impl Session {
         ack: &Acknowledgement,
         out: &mut Vec<SessionAction>,
     ) {
-        let Some(response) = self.types[type_url as usize].take_in_flight(ack.nonce) else {
+        let Some(response) = self.types[type_url as usize].in_flight.take(ack.nonce) else {
             return;
         };
         self.timers.on_response();
@@ -56,14 +57,14 @@ impl Session {
         if self.variant == XdsVariant::Delta {
             return;
         }
-        while self.types[type_url as usize]
+        while let Some(oldest) = self.types[type_url as usize]
             .in_flight
             .front()
-            .is_some_and(|response| response.nonce < nonce)
+            .map(|response| response.nonce)
+            && oldest < nonce
+            && let Some(response) = self.types[type_url as usize].in_flight.take(oldest)
         {
-            if let Some(response) = self.types[type_url as usize].in_flight.pop_front() {
-                self.on_accepted(type_url, &response);
-            }
+            self.on_accepted(type_url, &response);
         }
     }
 
@@ -128,7 +129,7 @@ impl Session {
         if self.variant == XdsVariant::Sotw && is_wildcard_type(type_url) {
             // Every later response contains the same resource and any earlier one may, so all are
             // suspect.
-            suspects.extend(std::mem::take(&mut self.types[type_url as usize].in_flight));
+            suspects.extend(self.types[type_url as usize].in_flight.take_all());
         }
         let count: usize = suspects.iter().map(|response| response.upsert_count).sum();
         let mut closed_table = None;

@@ -7,7 +7,7 @@ use torii_render::trial::{Trial, is_trial};
 use torii_render::{TypeUrl, XdsResource, close_all_hosts};
 
 use super::Session;
-use super::type_state::InFlightResponse;
+use super::in_flight::InFlightResponse;
 use crate::message::{Examination, Feedback, TrialOutcome};
 
 impl Session {

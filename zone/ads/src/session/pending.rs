@@ -83,7 +83,7 @@ impl TypeState {
         };
         let unsent = pending.upserts.iter().chain(&pending.removals);
         let unsent = unsent.chain(self.quarantine.keys()).map(AsRef::as_ref);
-        let names = unsent.chain(self.in_flight_names());
+        let names = unsent.chain(self.in_flight.names());
         names
             .filter_map(|name| Some((name, self.acked.get(name)?)))
             .collect()

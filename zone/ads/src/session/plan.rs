@@ -11,8 +11,9 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use crate::message::{DesiredConfig, SessionAction, SessionResponse, Timer};
 
+use super::in_flight::InFlightResponse;
 use super::startup::Startup;
-use super::type_state::{InFlightResponse, TypeState};
+use super::type_state::TypeState;
 use super::{Session, XdsVariant, is_wildcard_type};
 
 /// Maximum number of in-flight CDS responses. Envoy delays their ACKs while a cluster warms, so a
@@ -154,7 +155,6 @@ impl Session {
         if names.is_empty() {
             return plan;
         }
-        let in_flight = state.in_flight_names();
         let one_by_one = self.variant == XdsVariant::Sotw
             && is_wildcard_type(type_url)
             && !state.isolated.is_empty();
@@ -171,7 +171,7 @@ impl Session {
             // Keep one version of a resource in flight, so that a busy zone sends only the newest.
             // Clusters are exempt, because another cluster can delay their ACK for a long time.
             let version_in_flight = type_url != TypeUrl::Cluster
-                && in_flight.contains(name.as_ref())
+                && state.in_flight.contains(name)
                 && !state.subscription.is_pending(name);
             let queued = one_by_one
                 && (!isolated || !state.in_flight.is_empty() || !plan.isolated.is_empty());

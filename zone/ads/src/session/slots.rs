@@ -8,8 +8,7 @@
 //! The last two change the desired configuration, so the rest of the session needs to know nothing of
 //! them.
 
-use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_render::slot::{self, SlotFilters};
@@ -84,7 +83,7 @@ impl SlotTransitions {
                     || slots.subscription.is_subscribed(name)
             });
         }
-        let (mut rejected, held) = (SlotFilters::NONE, HeldFilters::new(slots));
+        let mut rejected = SlotFilters::NONE;
         for name in slots
             .quarantine
             .keys()
@@ -92,7 +91,7 @@ impl SlotTransitions {
             .filter(|name| slot::is_slot(name))
         {
             // No request can use what Envoy never had, and keeping it would repeat the rejection forever.
-            let held = held.of(name);
+            let held = held_filters(slots, name);
             self.is_stale |= held.is_empty() && self.retained.remove(name);
             let needed = requested.snapshot.get(SLOTS, name).map(|slot| slot.filters);
             rejected = rejected | (needed.unwrap_or_default() - held);
@@ -132,38 +131,21 @@ impl SlotTransitions {
     }
 }
 
-/// The filters that the slots in Envoy have for certain, whichever of the responses in flight it accepts.
-struct HeldFilters<'a> {
-    slots: &'a TypeState,
-    /// The filters that all versions in flight of a slot have. Built on first use.
-    in_flight: OnceCell<BTreeMap<&'a str, SlotFilters>>,
-}
-
-impl<'a> HeldFilters<'a> {
-    fn new(slots: &'a TypeState) -> Self {
-        let in_flight = OnceCell::new();
-        Self { slots, in_flight }
-    }
-
-    fn of(&self, name: &str) -> SlotFilters {
-        let slots = self.slots;
-        let in_flight = self.in_flight.get_or_init(|| {
-            let mut all = BTreeMap::new();
-            for slot in slots.in_flight.iter().flat_map(|sent| &sent.upserts) {
-                let held = all.entry(&*slot.name).or_insert(SlotFilters::ALL);
-                *held = *held & slot.filters;
-            }
-            all
-        });
-        let in_flight = in_flight.get(name).copied().unwrap_or(SlotFilters::ALL);
-        let acked = slots.acked.get(name);
-        let acked = acked.and_then(|entry| entry.resource.as_ref());
-        let uncertain = slots.uncertain.get(name).into_iter().flatten();
-        let versions = [acked].into_iter().chain(uncertain.map(Option::as_ref));
-        versions.fold(in_flight, |held, slot| {
-            held & slot.map_or(SlotFilters::NONE, |slot| slot.filters)
-        })
-    }
+/// Returns the filters that a slot in Envoy has for certain, whichever of the responses in flight it accepts.
+fn held_filters(slots: &TypeState, name: &str) -> SlotFilters {
+    let sent = slots
+        .in_flight
+        .versions(name)
+        .iter()
+        .filter_map(|(_, slot)| slot.as_ref());
+    let in_flight = sent.fold(SlotFilters::ALL, |held, slot| held & slot.filters);
+    let acked = slots.acked.get(name);
+    let acked = acked.and_then(|entry| entry.resource.as_ref());
+    let uncertain = slots.uncertain.get(name).into_iter().flatten();
+    let versions = [acked].into_iter().chain(uncertain.map(Option::as_ref));
+    versions.fold(in_flight, |held, slot| {
+        held & slot.map_or(SlotFilters::NONE, |slot| slot.filters)
+    })
 }
 
 impl Session {
@@ -188,18 +170,17 @@ impl Session {
         };
         let slots = &self.types[SLOTS as usize];
         let missing = if slots.subscription.has_requested() {
-            let held = HeldFilters::new(slots);
             let unsent = slots
                 .pending
                 .iter()
                 .flat_map(|pending| &pending.upserts)
                 .map(|name| &**name);
             let changing = unsent
-                .chain(slots.in_flight_names())
+                .chain(slots.in_flight.names())
                 .filter(|name| slot::is_slot(name));
             let needed = changing.filter_map(|name| {
                 let needed = snapshot.get(SLOTS, name)?.filters;
-                (!needed.is_empty()).then(|| needed - held.of(name))
+                (!needed.is_empty()).then(|| needed - held_filters(slots, name))
             });
             needed.fold(SlotFilters::NONE, |all, own| all | own) - self.slots.rejected
         } else {

@@ -3,7 +3,7 @@
 //!
 //! Ordering between types is handled elsewhere.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_core::Revision;
@@ -14,6 +14,7 @@ use crate::subscription::{Diff, SubscriptionState, WILDCARD};
 
 use super::XdsVariant;
 use super::error_detail::lacks_reason;
+use super::in_flight::{InFlight, InFlightResponse};
 
 /// Maximum bytes of resource names kept per type and stream. Envoy subscribes only to names in its
 /// configuration, which is a fraction of this even with 100,000 hosts. The limit stops one
@@ -28,18 +29,6 @@ pub(super) struct AckedVersion {
     pub(super) version: Arc<str>,
     /// `None` if Envoy reported this as an initial version and its content is unknown.
     pub(super) resource: Option<Arc<XdsResource>>,
-}
-
-/// A response that Envoy has not ACKed or NACKed yet.
-#[derive(Clone, Debug)]
-pub(super) struct InFlightResponse {
-    pub(super) nonce: u64,
-    pub(super) revision: Revision,
-    pub(super) upserts: Vec<Arc<XdsResource>>,
-    pub(super) removals: Vec<Arc<str>>,
-    /// Number of upserts when the response was sent. Envoy may have unsubscribed from some since
-    /// then.
-    pub(super) upsert_count: usize,
 }
 
 /// A version that Envoy rejected.
@@ -63,7 +52,7 @@ pub(super) struct TypeState {
     /// Nonce of the newest response of any type at the time of Envoy's last subscription request.
     pub(super) subscribed_at_nonce: u64,
     /// In-flight responses, oldest first.
-    pub(super) in_flight: VecDeque<InFlightResponse>,
+    pub(super) in_flight: InFlight,
     /// Rejected versions that are still desired.
     pub(super) quarantine: BTreeMap<Arc<str>, Quarantined>,
     /// Names and versions from a rejected batch. They are resent one at a time to find the invalid
@@ -159,13 +148,7 @@ impl TypeState {
             .into_iter()
             .map(|entry| entry.resource)
             .collect();
-        for response in &mut self.in_flight {
-            let dropped = response
-                .upserts
-                .extract_if(.., |resource| resource.name == name);
-            uncertain.extend(dropped.map(Some));
-            response.removals.retain(|removed| removed.as_ref() != name);
-        }
+        uncertain.extend(self.in_flight.forget(name).into_iter().map(Some));
         // For the other named types, nothing depends on the content that Envoy has.
         if matches!(type_url, TypeUrl::Route | TypeUrl::ExtensionConfig) && !uncertain.is_empty() {
             self.uncertain
@@ -339,23 +322,6 @@ impl TypeState {
         })
     }
 
-    /// Returns the names with an update or removal in flight.
-    pub(super) fn in_flight_names(&self) -> BTreeSet<&str> {
-        let upserts = self.in_flight.iter().flat_map(|response| {
-            response
-                .upserts
-                .iter()
-                .map(|resource| resource.name.as_str())
-        });
-        upserts
-            .chain(
-                self.in_flight
-                    .iter()
-                    .flat_map(|response| response.removals.iter().map(AsRef::as_ref)),
-            )
-            .collect()
-    }
-
     /// Records that a response was sent.
     pub(super) fn on_sent(&mut self, response: InFlightResponse) {
         for resource in &response.upserts {
@@ -366,30 +332,15 @@ impl TypeState {
             self.subscription.unset(name);
         }
         self.subscription.on_response_sent();
-        self.in_flight.push_back(response);
+        self.in_flight.push(response);
     }
 
     /// Returns whether a removal of `name` is in flight.
     pub(super) fn is_removal_in_flight(&self, name: &str) -> bool {
-        let mut removals = self
-            .in_flight
+        self.in_flight
+            .versions(name)
             .iter()
-            .flat_map(|response| &response.removals);
-        removals.any(|removed| removed.as_ref() == name)
-    }
-
-    /// Removes and returns the in-flight response with this nonce.
-    pub(super) fn take_in_flight(&mut self, nonce: u64) -> Option<InFlightResponse> {
-        let index = self
-            .in_flight
-            .iter()
-            .position(|response| response.nonce == nonce)?;
-        let response = self.in_flight.remove(index);
-        if self.in_flight.is_empty() {
-            // Idle streams should not hold a buffer.
-            self.in_flight = VecDeque::new();
-        }
-        response
+            .any(|(_, version)| version.is_none())
     }
 
     /// Applies a response that Envoy ACKed.
@@ -458,28 +409,15 @@ impl TypeState {
             Some(version) => self.subscription.set(name, version),
             None => self.subscription.unset(name),
         }
-        if self.uncertain.contains_key(name) && !self.in_flight_names().contains(name) {
+        if self.uncertain.contains_key(name) && !self.in_flight.contains(name) {
             self.subscription.invalidate(name);
         }
     }
 
     /// Returns the version that Envoy will have once it accepts all in-flight responses.
     fn projected_version(&self, name: &str) -> Option<Arc<str>> {
-        for response in self.in_flight.iter().rev() {
-            if let Some(resource) = response
-                .upserts
-                .iter()
-                .find(|resource| resource.name == name)
-            {
-                return Some(resource.version.shared());
-            }
-            if response
-                .removals
-                .iter()
-                .any(|removed| removed.as_ref() == name)
-            {
-                return None;
-            }
+        if let Some((_, newest)) = self.in_flight.versions(name).last() {
+            return Some(newest.as_ref()?.version.shared());
         }
         self.acked.get(name).map(|entry| Arc::clone(&entry.version))
     }
@@ -493,7 +431,7 @@ impl TypeState {
                 set.insert(name, resource);
             }
         }
-        for response in &self.in_flight {
+        for response in self.in_flight.iter() {
             for name in &response.removals {
                 set.remove(name.as_ref());
             }
@@ -555,21 +493,16 @@ impl TypeState {
                 .as_ref()
                 .is_some_and(|resource| is_equivalent(resource))
         };
-        if self.is_removal_in_flight(name) || !uncertain.into_iter().all(known_equivalent) {
+        if !uncertain.into_iter().all(known_equivalent) {
             return None;
         }
         let mut newest = None;
-        for response in &self.in_flight {
-            for resource in response
-                .upserts
-                .iter()
-                .filter(|resource| resource.name == name)
-            {
-                if !is_equivalent(resource) {
-                    return None;
-                }
-                newest = Some((response.nonce, resource));
+        for (nonce, version) in self.in_flight.versions(name) {
+            let resource = version.as_ref()?;
+            if !is_equivalent(resource) {
+                return None;
             }
+            newest = Some((*nonce, resource));
         }
         newest
     }
