@@ -132,13 +132,16 @@ impl Session {
     /// Handles one event and returns the actions to perform.
     pub fn handle(&mut self, event: SessionEvent) -> Vec<SessionAction> {
         let mut out = Vec::new();
+        self.record(event, &mut out);
+        self.respond(&mut out);
+        out
+    }
+
+    /// Applies an event without sending anything. [`Self::respond`] must follow the last of a series.
+    pub(crate) fn record(&mut self, event: SessionEvent, out: &mut Vec<SessionAction>) {
         match event {
-            SessionEvent::Request(request) => self.on_request(request, &mut out),
-            SessionEvent::Desired(desired) => {
-                if !self.slots.request(desired) {
-                    return out;
-                }
-            }
+            SessionEvent::Request(request) => self.on_request(request, out),
+            SessionEvent::Desired(desired) => self.slots.request(desired),
             SessionEvent::Expired(Timer::Warming(id)) => {
                 self.warming.expire(id);
                 self.dns_barrier.expire(id);
@@ -149,10 +152,14 @@ impl Session {
         }
         self.update_slots();
         self.update_unexamined();
-        self.flush(&mut out);
-        self.set_timers(&mut out);
-        self.report_progress(&mut out);
-        out
+    }
+
+    /// Sends what the recorded events allow. It checks every resource that waits, so a burst of
+    /// requests should share one call.
+    pub(crate) fn respond(&mut self, out: &mut Vec<SessionAction>) {
+        self.flush(out);
+        self.set_timers(out);
+        self.report_progress(out);
     }
 
     /// Returns the proxy's sync progress.

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::error::Error as _;
+use std::future::poll_fn;
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use h2::Reason;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
-use tokio_stream::StreamExt as _;
+use tokio_stream::{Stream as _, StreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, Streaming};
 
@@ -53,6 +55,9 @@ pub(crate) trait XdsProtocol: Default + Send + 'static {
 
 /// Time to wait for the inbound half of a stream to close after the outbound half has closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum number of queued requests that share their responses.
+const MAX_REQUEST_BATCH: usize = 1_024;
 
 /// Queue of responses to the client. An error becomes the final status of the stream.
 pub(crate) type ResponseSender = mpsc::Sender<Result<FramedMessage, Status>>;
@@ -161,7 +166,8 @@ impl<W: XdsProtocol> StreamDriver<W> {
         // Moving out of a box does not free it, so drop it now instead of when the stream ends.
         drop(first);
         if let Some(event) = self.decode(&mut state, message)? {
-            self.handle_event(&mut state, event).await?;
+            let actions = state.session.handle(event);
+            self.perform(&mut state, actions).await?;
         }
         // Create these futures once, because each new one contends with all other streams to
         // register its waker.
@@ -198,9 +204,44 @@ impl<W: XdsProtocol> StreamDriver<W> {
                 }
             };
             if let Some(event) = event {
-                self.handle_event(&mut state, event).await?;
+                let mut actions = Vec::new();
+                state.session.record(event, &mut actions);
+                let end = self.record_queued(&mut state, &mut actions).await;
+                state.session.respond(&mut actions);
+                let result = self.perform(&mut state, actions).await;
+                if let Some(end) = end? {
+                    return Ok(end);
+                }
+                result?;
             }
         }
+    }
+
+    /// Records the requests that have already arrived, without waiting for more. Returns how the client's
+    /// side ended, if it has.
+    async fn record_queued(
+        &mut self,
+        state: &mut StreamState<W>,
+        actions: &mut Vec<SessionAction>,
+    ) -> Result<Option<StreamEnd>, Status> {
+        for _ in 0..MAX_REQUEST_BATCH {
+            if state.session.exceeds_subscription_limit() {
+                break;
+            }
+            let next =
+                poll_fn(|context| Poll::Ready(Pin::new(&mut self.inbound).poll_next(context)))
+                    .await;
+            match next {
+                Poll::Pending => break,
+                Poll::Ready(Some(Ok(message))) => {
+                    if let Some(event) = self.decode(state, message)? {
+                        state.session.record(event, actions);
+                    }
+                }
+                Poll::Ready(last) => return Ok(Some(self.on_inbound_end(last))),
+            }
+        }
+        Ok(None)
     }
 
     /// Classifies how the client's side ended, and cancels `client_closed` if it closed cleanly.
@@ -249,12 +290,12 @@ impl<W: XdsProtocol> StreamDriver<W> {
         Ok(Some(SessionEvent::Request(request)))
     }
 
-    async fn handle_event(
+    async fn perform(
         &self,
         state: &mut StreamState<W>,
-        event: SessionEvent,
+        actions: Vec<SessionAction>,
     ) -> Result<(), Status> {
-        for action in state.session.handle(event) {
+        for action in actions {
             match action {
                 SessionAction::Send(response) => {
                     crate::metrics::record_response(response.type_url);

@@ -284,12 +284,22 @@ async fn replay_startup(stream: &mut AdsStream, recorded: &[DiscoveryRequest]) -
     stream.send(initial_request(RDS, &rds)).await;
     stream.send(ecds_request(&ecds)).await;
     stream.send(ack(&[], &listeners)).await;
-    let routes = stream.expect(RDS).await;
+    // The filters come first if the zone reads both requests together.
+    let first = stream.next().await;
+    let (routes, filters) = if first.type_url == ECDS {
+        stream.send(ack(&ecds, &first)).await;
+        let routes = stream.expect(RDS).await;
+        stream.send(ack(&rds, &routes)).await;
+        (routes, first)
+    } else {
+        assert_eq!(first.type_url, RDS);
+        stream.send(ack(&rds, &first)).await;
+        let filters = stream.expect(ECDS).await;
+        stream.send(ack(&ecds, &filters)).await;
+        (first, filters)
+    };
     assert_eq!(routes.resources.len(), 1);
-    stream.send(ack(&rds, &routes)).await;
-    let filters = stream.expect(ECDS).await;
     assert_eq!(filters.resources.len(), ecds.len());
-    stream.send(ack(&ecds, &filters)).await;
     for (type_url, names, response) in [
         (RTDS, layer, runtime),
         (CDS, Vec::new(), clusters),

@@ -34,12 +34,12 @@ pub(super) struct SlotTransitions {
 }
 
 impl SlotTransitions {
-    /// Takes a configuration from the zone. Returns `false` for an older revision, so that Envoy is
+    /// Takes a configuration from the zone. Ignores an older revision, so that Envoy is
     /// never rolled back.
-    pub(super) fn request(&mut self, next: Arc<DesiredConfig>) -> bool {
+    pub(super) fn request(&mut self, next: Arc<DesiredConfig>) {
         if let Some(before) = &self.requested {
             if next.revision < before.revision {
-                return false;
+                return;
             }
             for name in next
                 .snapshot
@@ -57,7 +57,6 @@ impl SlotTransitions {
         }
         self.requested = Some(next);
         self.is_stale = true;
-        true
     }
 
     /// Notes the filled slots that Envoy brings from an earlier stream. Call it with the first request for

@@ -232,7 +232,16 @@ impl ScriptedEnvoy {
     }
 
     pub(super) fn event(&mut self, event: SessionEvent) {
-        for action in self.session.handle(event) {
+        self.events([event]);
+    }
+
+    pub(super) fn events(&mut self, events: impl IntoIterator<Item = SessionEvent>) {
+        let mut actions = Vec::new();
+        for event in events {
+            self.session.record(event, &mut actions);
+        }
+        self.session.respond(&mut actions);
+        for action in actions {
             match action {
                 SessionAction::Send(response) => self.responses.push(response),
                 SessionAction::SetTimer(Timer::Warming(id)) => self.warming_timers.push(id),

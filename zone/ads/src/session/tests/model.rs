@@ -44,6 +44,8 @@ enum Op {
     Desired(Spec),
     Envoy,
     Deliver,
+    /// Delivers all requests before the session responds.
+    DeliverAll,
     Warm(usize),
     Timer,
     Reconnect,
@@ -76,6 +78,7 @@ fn op() -> impl Strategy<Value = Op> {
         4 => spec().prop_map(Op::Desired),
         20 => Just(Op::Envoy),
         20 => Just(Op::Deliver),
+        4 => Just(Op::DeliverAll),
         3 => (0..CLUSTERS.len()).prop_map(Op::Warm),
         1 => Just(Op::Timer),
         1 => Just(Op::Reconnect),
@@ -181,6 +184,9 @@ impl Fixture {
                     self.server.event(SessionEvent::Request(request));
                 }
             }
+            Op::DeliverAll => self
+                .server
+                .events(self.envoy.outbox.drain(..).map(SessionEvent::Request)),
             Op::Warm(index) => self.warm(CLUSTERS[*index]),
             Op::Timer => {
                 for id in std::mem::take(&mut self.server.warming_timers) {
