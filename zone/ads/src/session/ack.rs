@@ -69,7 +69,7 @@ impl Session {
     }
 
     fn on_accepted(&mut self, type_url: TypeUrl, response: &InFlightResponse) {
-        let had_scopes = self.has_scopes();
+        let had_scopes = type_url == TypeUrl::Listener && self.has_scopes();
         self.types[type_url as usize].on_ack(type_url, response);
         match type_url {
             TypeUrl::Cluster => {

@@ -70,10 +70,12 @@ impl TypeState {
 
     /// Returns the ACKed versions, except some that are known to be the desired ones.
     ///
-    /// A listener is removed with every pod, so this avoids a scan of all listeners. It cannot for
-    /// other types, because some of their removals are never sent.
+    /// A listener is removed with every pod, and a route table with every domain, so this avoids a scan of
+    /// all of them. It cannot for the types whose removals are never sent.
     pub(super) fn acked_that_may_differ(&self, type_url: TypeUrl) -> Vec<(&str, &AckedVersion)> {
-        let is_tracked = type_url == TypeUrl::Listener && self.subscription.is_wildcard();
+        let is_tracked = type_url == TypeUrl::Route
+            || matches!(type_url, TypeUrl::Listener | TypeUrl::ScopedRoute)
+                && self.subscription.is_wildcard();
         let Some(pending) = self.pending.as_ref().filter(|_| is_tracked) else {
             return self
                 .acked
@@ -90,10 +92,28 @@ impl TypeState {
     }
 
     /// Returns `false` if the newest version of a resource is known to have been sent or rejected.
-    pub(super) fn may_be_unsent(&self, name: &Arc<str>) -> bool {
+    fn may_be_unsent(&self, name: &Arc<str>) -> bool {
         self.pending.as_ref().is_none_or(|pending| {
             self.unsubscribed.contains(name) || pending.upserts.binary_search(name).is_ok()
         })
+    }
+
+    /// Returns whether `is_sent` holds for those of the sorted `names` that may be unsent. A listener can
+    /// name thousands of secrets, so it walks the shorter of the two lists.
+    pub(super) fn check_unsent(
+        &self,
+        names: &[Arc<str>],
+        is_sent: impl Fn(&Arc<str>) -> bool,
+    ) -> bool {
+        match &self.pending {
+            Some(pending) if self.unsubscribed.len() + pending.upserts.len() < names.len() => {
+                let mut unsent = self.unsubscribed.iter().chain(&pending.upserts);
+                unsent.all(|name| names.binary_search(name).is_err() || is_sent(name))
+            }
+            _ => names
+                .iter()
+                .all(|name| !self.may_be_unsent(name) || is_sent(name)),
+        }
     }
 
     /// Returns whether the newest version of every resource was sent or rejected.

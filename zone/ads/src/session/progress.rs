@@ -5,6 +5,7 @@
 //! The exception is the ACKs of clusters that a slow DNS lookup holds back, which would take a minute.
 
 use std::collections::VecDeque;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use torii_core::Revision;
@@ -166,9 +167,12 @@ impl Session {
             });
         // Envoy acknowledges the table of a login first, and serves the previous one until it has
         // requested and received the login's secrets.
-        let mut unrequested = self.types[TypeUrl::Secret as usize].unsubscribed.iter();
+        let unrequested = &self.types[TypeUrl::Secret as usize].unsubscribed;
+        let first_login = unrequested
+            .range::<str, _>((Bound::Included(LOGIN_SECRET_PREFIX), Bound::Unbounded))
+            .next();
         let lacks_secret =
-            !rejected && unrequested.any(|name| name.starts_with(LOGIN_SECRET_PREFIX));
+            !rejected && first_login.is_some_and(|name| name.starts_with(LOGIN_SECRET_PREFIX));
         if !idle || !subscribed || lacks_secret {
             return false;
         }
@@ -180,7 +184,9 @@ impl Session {
     pub(super) fn listener_dependencies_sent(&self, snapshot: &XdsSnapshot) -> bool {
         let dependencies = [TypeUrl::Route, TypeUrl::ExtensionConfig, TypeUrl::Secret];
         let is_all_sent = |type_url| self.types[type_url as usize].is_all_sent();
-        if !self.may_have_scopes && dependencies.into_iter().all(is_all_sent) {
+        if (!self.may_have_scopes || is_all_sent(TypeUrl::ScopedRoute))
+            && dependencies.into_iter().all(is_all_sent)
+        {
             return true;
         }
         let state = &self.types[TypeUrl::Listener as usize];
@@ -215,10 +221,11 @@ impl Session {
     /// Returns whether the newest version of each resource was sent or rejected. Ignores names that
     /// do not exist.
     fn were_sent(&self, type_url: TypeUrl, names: &[Arc<str>], snapshot: &XdsSnapshot) -> bool {
-        let state = &self.types[type_url as usize];
-        let names = names.iter().filter(|name| state.may_be_unsent(name));
-        let mut resources = names.filter_map(|name| snapshot.get(type_url, name));
-        resources.all(|resource| self.was_sent(type_url, resource))
+        self.types[type_url as usize].check_unsent(names, |name| {
+            snapshot
+                .get(type_url, name)
+                .is_none_or(|resource| self.was_sent(type_url, resource))
+        })
     }
 
     fn was_sent(&self, type_url: TypeUrl, resource: &Arc<XdsResource>) -> bool {

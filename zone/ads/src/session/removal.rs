@@ -70,7 +70,7 @@ impl Session {
         let pending = self.types[TypeUrl::ScopedRoute as usize].pending.as_ref();
         let removals = pending.map_or(&[][..], |pending| &pending.removals);
         self.pending_removals
-            .retain(|name, _| removals.contains(name));
+            .retain(|name, _| removals.binary_search(name).is_ok());
         if removals.is_empty() {
             return Vec::new();
         }
@@ -119,7 +119,10 @@ impl Session {
     /// uses.
     pub(super) fn take_unused_clusters(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
         let pending = self.types[TypeUrl::Cluster as usize].pending.as_ref();
-        if pending.is_none_or(|pending| pending.removals.is_empty()) || !self.users_known() {
+        if pending
+            .is_none_or(|pending| self.are_used_by_removed_routes(&pending.removals, snapshot))
+            || !self.users_known()
+        {
             return Vec::new();
         }
         self.forget_unreachable(snapshot);
@@ -129,11 +132,37 @@ impl Session {
         })
     }
 
+    /// Returns whether Envoy has a route configuration that is no longer desired for each of `clusters`.
+    /// This keeps the scans of all route configurations from delaying the removal of a host.
+    fn are_used_by_removed_routes(&self, clusters: &[Arc<str>], snapshot: &XdsSnapshot) -> bool {
+        if clusters.is_empty() {
+            return true;
+        }
+        let routes = &self.types[TypeUrl::Route as usize];
+        let mut used: BTreeSet<&Arc<str>> = BTreeSet::new();
+        for (name, entry) in routes.acked_that_may_differ(TypeUrl::Route) {
+            if snapshot.get(TypeUrl::Route, name).is_none()
+                && let Some(resource) = &entry.resource
+            {
+                used.extend(resource.clusters.iter());
+            }
+        }
+        clusters.iter().all(|name| used.contains(name))
+    }
+
     /// Forgets route configurations and extension configs that nothing can reference, including
     /// their uncertain versions.
     fn forget_unreachable(&mut self, snapshot: &XdsSnapshot) {
-        let referenced_by = |users| self.possibly_referenced(users, |resource| &resource.routes);
-        if let Some(by_listeners) = referenced_by(&[TypeUrl::Listener])
+        let uncertain = &self.types[TypeUrl::Route as usize].uncertain;
+        let referenced_by = |users| {
+            self.possibly_referenced(
+                users,
+                |resource| &resource.routes,
+                |name| uncertain.contains_key(name),
+            )
+        };
+        if !uncertain.is_empty()
+            && let Some(by_listeners) = referenced_by(&[TypeUrl::Listener])
             && let Some(by_scopes) = referenced_by(&[TypeUrl::ScopedRoute])
         {
             // Envoy drops its scopes when the last scoped listener has drained. The only sign is that
@@ -147,9 +176,11 @@ impl Session {
                         && (is_scoped || routes.subscription.is_subscribed(name))
             });
         }
-        if let Some(used) =
-            self.possibly_referenced(&EXTENSION_USERS, |resource| &resource.extensions)
-        {
+        if let Some(used) = self.possibly_referenced(
+            &EXTENSION_USERS,
+            |resource| &resource.extensions,
+            |name| snapshot.get(TypeUrl::ExtensionConfig, name).is_none(),
+        ) {
             let keep = |name: &Arc<str>| {
                 used.contains(name) || snapshot.get(TypeUrl::ExtensionConfig, name).is_some()
             };
@@ -168,17 +199,23 @@ impl Session {
         }
     }
 
-    /// Returns the names referenced by any version of these types that Envoy may have, or `None` if
+    /// Returns the relevant names in any version of these types that Envoy may have, or `None` if
     /// the content of one version is unknown.
     fn possibly_referenced(
         &self,
         users: &[TypeUrl],
         names: impl Fn(&XdsResource) -> &[Arc<str>],
+        is_relevant: impl Fn(&Arc<str>) -> bool,
     ) -> Option<BTreeSet<Arc<str>>> {
         let mut used = BTreeSet::new();
         for type_url in users {
             for resource in self.types[*type_url as usize].possible_versions() {
-                used.extend(names(resource?).iter().cloned());
+                used.extend(
+                    names(resource?)
+                        .iter()
+                        .filter(|name| is_relevant(name))
+                        .cloned(),
+                );
             }
         }
         Some(used)
