@@ -155,7 +155,7 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
 }
 
 /// Returns patterns for the stats that Envoy must not create (decision 012).
-fn excluded_stats() -> [Value; 4] {
+fn excluded_stats() -> [Value; 12] {
     // The virtual clusters select the requests to retry. Envoy puts all remaining requests in `other`.
     let virtual_cluster = |name| json!({ "contains": format!(".vcluster.{name}.") });
     [
@@ -164,6 +164,16 @@ fn excluded_stats() -> [Value; 4] {
         // The names of these resources have hostnames, which Envoy does not turn into tags.
         json!({ "safeRegex": { "regex": r"http\.[^.]*\.rds\..*" } }),
         json!({ "prefix": "extension_config_discovery." }),
+        // Every cluster would get these at once, and they stay 0: no route has high priority, and
+        // Envoy's zone-aware routing needs a local cluster.
+        json!({ "contains": ".circuit_breakers.high." }),
+        json!({ "suffix": ".lb_local_cluster_not_ok" }),
+        json!({ "suffix": ".lb_recalculate_zone_structures" }),
+        json!({ "suffix": ".lb_zone_cluster_too_small" }),
+        json!({ "suffix": ".lb_zone_no_capacity_left" }),
+        json!({ "suffix": ".lb_zone_routing_all_directly" }),
+        json!({ "suffix": ".lb_zone_routing_cross_zone" }),
+        json!({ "suffix": ".lb_zone_routing_sampled" }),
     ]
 }
 
