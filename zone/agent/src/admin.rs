@@ -73,7 +73,7 @@ impl EnvoyAdmin {
     /// # Errors
     /// Fails if the admin request fails.
     pub(crate) async fn downstream_load(&self) -> io::Result<DownstreamLoad> {
-        let path = "/stats?filter=downstream_((rq|cx)_(active|total)|sess_rx_datagrams)$";
+        let path = "/stats?usedonly&filter=downstream_((rq|cx)_(active|total)|sess_rx_datagrams)$";
         Ok(DownstreamLoad::parse(&self.get(path).await?))
     }
 
@@ -86,11 +86,20 @@ impl EnvoyAdmin {
         Ok(statistics.lines().any(|line| !line.ends_with(": 0")))
     }
 
-    /// Returns whether the overload manager refuses requests.
+    /// Returns whether the overload manager refuses requests, which it does near `max_heap_bytes`.
     ///
     /// # Errors
     /// Fails if the admin request fails.
-    pub(crate) async fn is_overloaded(&self) -> io::Result<bool> {
+    pub(crate) async fn is_overloaded(&self, max_heap_bytes: u64) -> io::Result<bool> {
+        // Envoy scans all statistics for any filter, on the thread that also loads certificates.
+        let memory: serde_json::Value = serde_json::from_str(&self.get("/memory").await?)?;
+        let reserved = memory["heap_size"].as_str().unwrap_or_default();
+        if reserved
+            .parse::<u64>()
+            .is_ok_and(|bytes| bytes < max_heap_bytes / 4 * 3)
+        {
+            return Ok(false);
+        }
         let path = "/stats?type=Gauges&filter=^overload.*stop_accepting_requests.active$";
         Ok(self
             .get(path)

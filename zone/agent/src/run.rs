@@ -285,7 +285,7 @@ impl AgentFlags {
         if let Some(traffic) = &mut traffic {
             traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
             if proxy.may_be_builtin_gateway() && request.resources.max_heap_size_bytes > 0 {
-                traffic.watch_overload(EnvoyAdmin::new(&admin));
+                traffic.watch_overload(EnvoyAdmin::new(&admin), &request.resources);
             }
         }
         let policy_services = policy_socket.map(|path| {

@@ -30,6 +30,7 @@ use torii_status_proto::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
 
 use crate::EnvoyAdmin;
 use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
+use crate::bootstrap::ResourceLimits;
 use crate::endpoint_failures::POLL_DELAY_FACTOR;
 use crate::xds_proxy::ZoneChannel;
 use entry::TrafficEntry;
@@ -123,14 +124,15 @@ impl TrafficCounter {
 
     /// Also reports whether Envoy sheds load. Envoy has no event for that, and logs no request on the
     /// connections that it closes.
-    pub(crate) fn watch_overload(&mut self, admin: EnvoyAdmin) {
+    pub(crate) fn watch_overload(&mut self, admin: EnvoyAdmin, limits: &ResourceLimits) {
+        let max_heap_bytes = limits.max_heap_size_bytes;
         let overloaded = Arc::clone(&self.overloaded);
         let started = self.started.clone();
         let ended = self.ended.clone();
         self.tasks.spawn(async move {
             tokio::select! {
                 () = ended.cancelled() => {}
-                () = poll_overload(&admin, &overloaded, &started) => {}
+                () = poll_overload(&admin, max_heap_bytes, &overloaded, &started) => {}
             }
         });
     }
@@ -152,13 +154,18 @@ impl TrafficCounter {
 }
 
 /// Keeps `overloaded` current, and starts the reports once it is true. Never returns.
-async fn poll_overload(admin: &EnvoyAdmin, overloaded: &AtomicBool, started: &CancellationToken) {
+async fn poll_overload(
+    admin: &EnvoyAdmin,
+    max_heap_bytes: u64,
+    overloaded: &AtomicBool,
+    started: &CancellationToken,
+) {
     let mut delay = HEARTBEAT_INTERVAL;
     loop {
         tokio::time::sleep(delay).await;
         let asked_at = Instant::now();
         // Without an answer, the last one stands.
-        if let Ok(is_overloaded) = admin.is_overloaded().await {
+        if let Ok(is_overloaded) = admin.is_overloaded(max_heap_bytes).await {
             overloaded.store(is_overloaded, Ordering::Relaxed);
             if is_overloaded {
                 started.cancel();
