@@ -111,7 +111,7 @@ impl AgentFlags {
             wait_for_successor(&prepared.readiness, cache, &prepared.shutdown.admin).await?;
             let opened = self.open_readiness_port(None, true, &prepared.readiness);
             port.set(opened.map_err(|error| error.to_string())?);
-            cache.resume_saving().await;
+            cache.resume_saving();
         } else {
             prepared.readiness.wait().await;
         }
@@ -261,9 +261,9 @@ impl AgentFlags {
                 xds: &xds_socket,
             },
         };
-        let (config, source) = start.config(&mut credentials).await?;
+        let (config, resources, source) = start.config(&mut credentials).await?;
         let bootstrap = sockets.write("bootstrap.yaml", config.bootstrap.as_bytes())?;
-        let mut cache = XdsCache::new(start.state_dir.clone(), config);
+        let mut cache = XdsCache::new(start.state_dir.clone(), config, resources);
         if is_successor {
             cache.suspend_saving();
         }

@@ -76,6 +76,19 @@ impl StateDir {
         cipher: &TokenCipher,
         content: &[u8],
     ) -> io::Result<()> {
+        let path = self.prepare(file)?;
+        let encrypted = cipher.encrypt(&self.label(file), content);
+        write_private(
+            &path,
+            &encrypted.ok_or_else(|| io::Error::other("failed to encrypt"))?,
+        )
+    }
+
+    /// Creates the directory, and returns the path of a file in it.
+    ///
+    /// # Errors
+    /// Fails if there is no directory, or it cannot be created.
+    pub(crate) fn prepare(&self, file: StateFile) -> io::Result<PathBuf> {
         let (Some(dir), Some(path)) = (&self.dir, self.path(file)) else {
             return Err(io::Error::other(
                 "there is no home directory; set --state-dir",
@@ -88,11 +101,7 @@ impl StateDir {
                 dir.display()
             ))
         })?;
-        let encrypted = cipher.encrypt(&self.label(file), content);
-        write_private(
-            &path,
-            &encrypted.ok_or_else(|| io::Error::other("failed to encrypt"))?,
-        )
+        Ok(path)
     }
 
     /// Deletes a file if it exists, and logs a failure.
@@ -110,7 +119,8 @@ impl StateDir {
         self.remove(StateFile::Config);
     }
 
-    fn path(&self, file: StateFile) -> Option<PathBuf> {
+    /// Returns the path of a file, or `None` if there is no directory.
+    pub(crate) fn path(&self, file: StateFile) -> Option<PathBuf> {
         let stem: String = self.stem.chars().take(MAX_STEM_CHARS).collect();
         Some(
             self.dir
@@ -119,7 +129,8 @@ impl StateDir {
         )
     }
 
-    fn label(&self, file: StateFile) -> String {
+    /// Returns the label that binds the encrypted content of a file to the proxy.
+    pub(crate) fn label(&self, file: StateFile) -> String {
         format!("{}.{}", self.stem, file.extension())
     }
 }

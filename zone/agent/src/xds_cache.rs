@@ -1,11 +1,13 @@
 //! Saves the configuration that Envoy accepted, so that it can start without the zone (decision 037).
 
 mod accepted;
+mod file;
 mod protection;
 mod saved;
 mod slots;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -21,14 +23,16 @@ use crate::StateDir;
 use crate::state_dir::StateFile;
 use accepted::AcceptedConfig;
 use accepted::Rejection;
-pub(crate) use accepted::Source;
+pub(crate) use accepted::{SavedResource, Source};
+use file::ConfigWriter;
+pub(crate) use file::read_config;
 pub(crate) use saved::SavedConfig;
 
 /// Time from a change to its write, in which further changes are collected.
 const WRITE_DELAY: Duration = Duration::from_secs(1);
 /// Interval at which a failed write is repeated, and a replaced token file is noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval at which an unchanged file is written again, so that its age is that of the last connection.
+/// Interval at which the header of an unchanged file is written again, so that its age is that of the last connection.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// What the zone last told the proxy, and when.
@@ -50,11 +54,13 @@ pub(crate) struct XdsCache {
     serving_saved: watch::Sender<Option<Timestamp>>,
     has_agent_cluster: CancellationToken,
     closes_connections_at: watch::Sender<Option<Timestamp>>,
-    /// The bootstrap and the settings of this process, without resources.
+    /// The bootstrap and the settings of this process.
     header: SavedConfig,
     state_dir: StateDir,
     /// Locked during a write.
-    written: tokio::sync::Mutex<Written>,
+    written: Arc<tokio::sync::Mutex<Written>>,
+    /// Whether the file still belongs to the running predecessor.
+    is_suspended: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -62,15 +68,18 @@ struct Written {
     /// The version of the accepted configuration that is in the file, and the file's cipher.
     content: Option<(u64, TokenCipher)>,
     is_deleted: bool,
-    /// Whether the file still belongs to the running predecessor.
-    is_suspended: bool,
-    last_error: String,
+    writer: ConfigWriter,
+    has_failed: bool,
 }
 
 impl XdsCache {
-    /// Creates the cache of a new Envoy. `config` has the resources that an earlier one accepted.
-    pub(crate) fn new(state_dir: StateDir, mut config: SavedConfig) -> Self {
-        let accepted = AcceptedConfig::new(config.take_resources());
+    /// Creates the cache of a new Envoy. `resources` are those that an earlier one accepted.
+    pub(crate) fn new(
+        state_dir: StateDir,
+        config: SavedConfig,
+        resources: Vec<SavedResource>,
+    ) -> Self {
+        let accepted = AcceptedConfig::new(resources);
         Self {
             accepted: Mutex::new(accepted),
             contact: Mutex::new(LastContact {
@@ -86,12 +95,12 @@ impl XdsCache {
 
     /// Leaves the file unchanged until [`Self::resume_saving`], for an Envoy that may not take over.
     pub(crate) fn suspend_saving(&mut self) {
-        self.written.get_mut().is_suspended = true;
+        *self.is_suspended.get_mut() = true;
     }
 
     /// Keeps the file up to date from now on.
-    pub(crate) async fn resume_saving(&self) {
-        self.written.lock().await.is_suspended = false;
+    pub(crate) fn resume_saving(&self) {
+        self.is_suspended.store(false, Ordering::Relaxed);
         self.changed.notify_one();
     }
 
@@ -245,8 +254,9 @@ impl XdsCache {
     }
 
     /// Updates the file, if it is out of date. A failure is logged, and costs only the file.
+    /// A write that has begun completes even if the future is dropped.
     pub(crate) async fn save(&self, cipher: TokenCipher) {
-        let mut written = self.written.lock().await;
+        let mut written = Arc::clone(&self.written).lock_owned().await;
         let state_dir = self.state_dir.clone();
         if self.lock().is_revoked() {
             written.content = None;
@@ -257,42 +267,40 @@ impl XdsCache {
             return;
         }
         written.is_deleted = false;
-        if !written.is_suspended && self.lock().lacks_stable_version() {
+        if self.is_suspended.load(Ordering::Relaxed) {
+            return;
+        }
+        if self.lock().lacks_stable_version() {
             // The file may miss later writes, and so allow what they deny.
             written.content = None;
             let _ = tokio::task::spawn_blocking(move || state_dir.remove(StateFile::Config)).await;
             return;
         }
-        let (content, resources) = {
-            let accepted = self.lock();
-            let content = accepted.version().map(|version| (version, cipher.clone()));
-            if written.is_suspended || content.is_none() || content == written.content {
+        let content;
+        let changes = {
+            let mut accepted = self.lock();
+            content = accepted.version().map(|version| (version, cipher.clone()));
+            if content.is_none() || content == written.content {
                 return;
             }
-            (content, accepted.resources())
+            accepted.take_changes()
         };
         let mut header = self.header.clone();
         let contact = self.contact().clone();
         header.version = contact.version;
-        let write = tokio::task::spawn_blocking(move || {
-            let bytes = header.encode(resources, contact.at.unwrap_or_else(Timestamp::now));
-            let result = state_dir.write(StateFile::Config, &cipher, &bytes);
-            // An older configuration may allow what the current one denies.
-            result.inspect_err(|_| state_dir.remove(StateFile::Config))
-        });
-        match write.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => {
-                *written = Written {
-                    content,
-                    ..Written::default()
-                }
-            }
-            Err(error) if error.to_string() == written.last_error => {}
-            Err(error) => {
+        header.saved_at = contact.at.unwrap_or_else(Timestamp::now).as_second();
+        let write = move || {
+            let Err(error) = written.writer.write(&state_dir, &cipher, header, changes) else {
+                written.content = content;
+                written.has_failed = false;
+                return;
+            };
+            written.content = None;
+            if !std::mem::replace(&mut written.has_failed, true) {
                 tracing::warn!(%error, "failed to save the configuration, so this proxy cannot start without its zone");
-                written.last_error = error.to_string();
             }
-        }
+        };
+        let _ = tokio::task::spawn_blocking(write).await;
     }
 
     fn contact(&self) -> MutexGuard<'_, LastContact> {

@@ -96,9 +96,9 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
 
     gateway.kill9().await;
     is_hung.store(false, Ordering::Relaxed);
-    fs::write(&file, &saved[..saved.len() - 1]).unwrap();
+    fs::write(&file, &saved[..4096]).unwrap();
     gateway.start().await.unwrap();
-    wait_for_log(&deployment, "gateway-east", "truncated or altered", 0).await;
+    wait_for_log(&deployment, "gateway-east", "ignoring a saved file", 0).await;
     wait_for_log(
         &deployment,
         "gateway-east",

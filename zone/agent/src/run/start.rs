@@ -9,7 +9,7 @@ use torii_auth::token::{self, TokenCipher};
 use torii_runtime::rejection_log::untrusted_message;
 
 use crate::state_dir::StateFile;
-use crate::xds_cache::{SavedConfig, Source};
+use crate::xds_cache::{SavedConfig, SavedResource, Source, read_config};
 use crate::xds_proxy::token_renewal;
 use crate::{
     BootstrapClient, DataplaneError, ProxyRequest, SocketPaths, StateDir, ZoneCredentials,
@@ -39,15 +39,15 @@ impl Start<'_> {
     pub(super) async fn config(
         &self,
         credentials: &mut ZoneCredentials,
-    ) -> Result<(SavedConfig, Source), DataplaneError> {
+    ) -> Result<(SavedConfig, Vec<SavedResource>, Source), DataplaneError> {
         let cipher = credentials.cipher();
         if let Some(successor) = self.state_dir.read(StateFile::Token, &cipher) {
             credentials.set_successor(&String::from_utf8_lossy(&successor));
         }
-        let Some(saved) = self.read_saved(&cipher) else {
+        let Some((saved, resources)) = self.read_saved(&cipher) else {
             let mut config = SavedConfig::new(self.request);
             config.bootstrap = self.fetch(&self.client, credentials).await?;
-            return Ok((config, Source::Zone));
+            return Ok((config, Vec::new(), Source::Zone));
         };
         let once = BootstrapClient {
             retry_timeout: Duration::ZERO,
@@ -58,7 +58,7 @@ impl Start<'_> {
             Ok(Ok(bootstrap)) => {
                 let mut config = saved;
                 config.bootstrap = bootstrap;
-                return Ok((config, Source::Zone));
+                return Ok((config, resources, Source::Zone));
             }
             // A proxy that the zone rejects after the timeout keeps serving too, and status lists it.
             Ok(Err(
@@ -74,23 +74,23 @@ impl Start<'_> {
         };
         let saved_at = saved.saved_at().unwrap_or_default();
         tracing::warn!(reason, %saved_at, "the zone is not available; starting from the saved configuration");
-        Ok((saved, Source::Disk))
+        Ok((saved, resources, Source::Disk))
     }
 
-    fn read_saved(&self, cipher: &TokenCipher) -> Option<SavedConfig> {
-        let bytes = self.state_dir.read(StateFile::Config, cipher)?;
+    fn read_saved(&self, cipher: &TokenCipher) -> Option<(SavedConfig, Vec<SavedResource>)> {
+        let (mut saved, mut resources) = read_config(self.state_dir, cipher)?;
         if !self.state_dir.is_writable() {
             let reason = "--state-dir is read-only, so the file may be out of date";
             tracing::warn!(reason, "ignoring the saved configuration");
             return None;
         }
-        let loaded = SavedConfig::load(bytes, self.request).and_then(|saved| {
+        let loaded = saved.adapt(&mut resources, self.request).and_then(|()| {
             let age =
                 torii_runtime::clock::now().duration_since(saved.saved_at().unwrap_or_default());
             if age.is_positive() && age.unsigned_abs() > self.max_age {
                 return Err("it is older than --max-saved-age");
             }
-            Ok(saved)
+            Ok((saved, resources))
         });
         loaded
             .inspect_err(|reason| tracing::warn!(reason, "ignoring the saved configuration"))

@@ -1,12 +1,12 @@
 //! Follows Envoy's delta xDS streams to know which resources it has, and answers its requests from
 //! the saved ones. Pure: no I/O, clock or randomness.
 
+mod changes;
 mod from_disk;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torii_ir::name::LOGIN_SECRET_PREFIX;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
@@ -40,12 +40,15 @@ pub(crate) enum Source {
 
 /// A resource that Envoy has accepted.
 #[derive(Clone)]
-pub(super) struct SavedResource {
+pub(crate) struct SavedResource {
     pub(super) resource: Arc<Resource>,
     /// Whether Envoy rejected a stricter version of this listener. It is then not served at a start
     /// without the zone.
     pub(super) is_superseded: bool,
 }
+
+/// Updates of the saved configuration, by type URL and name. `None` removes the resource.
+pub(super) type Changes = BTreeMap<(String, String), Option<SavedResource>>;
 
 /// The resources of the running Envoy, and those of an earlier one that it lacks.
 #[derive(Default)]
@@ -73,8 +76,10 @@ pub(super) struct AcceptedConfig {
     is_canary: bool,
     /// Whether Envoy may have resources of a candidate. They are replaced only after the mark is gone.
     holds_candidate: bool,
-    /// The version and the resources from before the candidate, unless they may be stale.
-    stable: Option<(u64, Vec<SavedResource>)>,
+    /// The version from before the candidate, unless it may be stale.
+    stable: Option<u64>,
+    /// The changes that may be saved. They never have a resource of a candidate.
+    staged: Changes,
 }
 
 /// Envoy's rejection of a response that had a resource.
@@ -91,15 +96,20 @@ pub(crate) struct Rejection {
 
 #[derive(Default)]
 struct TypeState {
-    /// What the running Envoy has.
-    held: BTreeMap<String, SavedResource>,
+    /// What the running Envoy has. Only a listener keeps its content here, to be compared with a
+    /// rejected version.
+    held: BTreeMap<String, Option<SavedResource>>,
+    /// The changes of `held` that have not been staged.
+    changed: BTreeMap<String, Option<SavedResource>>,
+    /// The names in `saved` that have been staged.
+    carried: BTreeSet<String>,
     /// What only an earlier Envoy had.
     saved: BTreeMap<String, SavedResource>,
     subscribed: BTreeSet<String>,
     /// The resources whose latest response Envoy rejected.
     errors: BTreeMap<String, Rejection>,
-    /// The responses that Envoy has not answered, with their nonces.
-    offered: Vec<(String, Vec<Arc<Resource>>)>,
+    /// The responses that Envoy has not answered, with their nonces. It answers the oldest first.
+    offered: VecDeque<(String, Vec<Arc<Resource>>)>,
     is_requested: bool,
     is_requested_on_stream: bool,
     /// Whether any response has been sent to this Envoy.
@@ -180,7 +190,8 @@ impl AcceptedConfig {
             None => {}
             Some(StableVersion::Unchanged) if self.is_canary => {}
             Some(StableVersion::Unchanged) if self.is_settled() && !self.holds_candidate => {
-                self.stable = self.version().map(|version| (version, self.resources()));
+                self.stage();
+                self.stable = self.version();
             }
             Some(_) => self.stable = None,
         }
@@ -201,14 +212,17 @@ impl AcceptedConfig {
         let state = self.types.entry(response.type_url.clone()).or_default();
         // Envoy applies removals even if it rejects the response.
         for name in &response.removed_resources {
-            state.held.remove(name);
+            state.release(name);
             state.saved.remove(name);
             state.errors.remove(name);
-            for (_, resources) in &mut state.offered {
-                resources.retain(|resource| resource.name != *name);
-            }
             if response.type_url == LISTENER {
                 self.rejected.remove(name);
+            }
+        }
+        if !response.removed_resources.is_empty() {
+            let removed: BTreeSet<_> = response.removed_resources.iter().collect();
+            for (_, resources) in &mut state.offered {
+                resources.retain(|resource| !removed.contains(&resource.name));
             }
         }
         let resources = response
@@ -216,7 +230,7 @@ impl AcceptedConfig {
             .iter()
             .filter(|resource| resource.resource.is_some() && !is_trial(&resource.name));
         let resources = resources.cloned().map(Arc::new).collect();
-        state.offered.push((response.nonce.clone(), resources));
+        state.offered.push_back((response.nonce.clone(), resources));
         state.has_response = true;
         self.has_listeners_of_zone |= self.source == Source::Zone && response.type_url == LISTENER;
     }
@@ -236,15 +250,19 @@ impl AcceptedConfig {
             state.subscribed.clear();
             if !WILDCARD_TYPES.contains(&request.type_url.as_str()) {
                 let names = BTreeSet::from_iter(&request.resource_names_subscribe);
-                state.held.retain(|name, _| names.contains(name));
+                for (name, _) in state.held.extract_if(.., |name, _| !names.contains(name)) {
+                    state.changed.insert(name, None);
+                }
             }
         }
-        let answered = state
-            .offered
-            .iter()
-            .position(|(nonce, _)| *nonce == request.response_nonce);
-        if let Some(index) = answered {
-            let (_, resources) = state.offered.remove(index);
+        let mut nonces = state.offered.iter().map(|(nonce, _)| nonce);
+        let answered = match request.response_nonce.as_str() {
+            "" => None,
+            wanted => nonces.position(|nonce| nonce == wanted),
+        };
+        if let Some(index) = answered
+            && let Some((_, resources)) = state.offered.remove(index)
+        {
             match request.error_detail {
                 None => accepted.extend(resources),
                 Some(_) => rejected = resources,
@@ -263,14 +281,14 @@ impl AcceptedConfig {
             }
             state.saved.remove(&name);
             state.errors.remove(&name);
-            let is_superseded = false;
-            state.held.insert(
-                name,
-                SavedResource {
-                    resource,
-                    is_superseded,
-                },
-            );
+            let saved = SavedResource {
+                resource,
+                is_superseded: false,
+            };
+            state
+                .held
+                .insert(name.clone(), is_listener.then(|| saved.clone()));
+            state.changed.insert(name, Some(saved));
         }
         state
             .subscribed
@@ -278,7 +296,7 @@ impl AcceptedConfig {
         for name in &request.resource_names_unsubscribe {
             state.subscribed.remove(name);
             state.errors.remove(name);
-            state.held.remove(name);
+            state.release(name);
         }
         let Some(status) = &request.error_detail else {
             return false;
@@ -303,11 +321,10 @@ impl AcceptedConfig {
         for listener in listeners {
             let name = &listener.name;
             self.rejected.insert(name.clone(), 0);
-            if let Some(older) = state
-                .held
-                .get_mut(name)
-                .or_else(|| state.saved.get_mut(name))
-            {
+            if let Some(Some(older)) = state.held.get_mut(name) {
+                older.is_superseded = !is_as_protected(&older.resource, listener);
+                state.changed.insert(name.clone(), Some(older.clone()));
+            } else if let Some(older) = state.saved.get_mut(name) {
                 older.is_superseded = !is_as_protected(&older.resource, listener);
             }
         }
@@ -361,8 +378,9 @@ impl AcceptedConfig {
             if *minutes <= REJECTION_MINUTES {
                 return true;
             }
-            if let Some(held) = listeners.held.get_mut(name) {
+            if let Some(Some(held)) = listeners.held.get_mut(name) {
                 held.is_superseded = false;
+                listeners.changed.insert(name.clone(), Some(held.clone()));
             }
             self.version += 1;
             false
@@ -392,55 +410,14 @@ impl AcceptedConfig {
         });
         lost.max_by_key(|rejection| rejection.is_final)
     }
+}
 
-    /// Returns a number that changes with [`Self::resources`], or `None` if they are no better than
-    /// the file that they came from, or may be a candidate.
-    pub(super) fn version(&self) -> Option<u64> {
-        if self.holds_candidate {
-            return self.stable.as_ref().map(|(version, _)| *version);
+impl TypeState {
+    /// Records that Envoy no longer has a resource.
+    fn release(&mut self, name: &str) {
+        if self.held.remove(name).is_some() {
+            self.changed.insert(name.to_owned(), None);
         }
-        (self.has_listeners && self.version > 0).then_some(self.version)
-    }
-
-    /// Returns what Envoy has, and the saved versions of what it still waits for or has rejected.
-    /// For a canary, returns what it had before the candidate.
-    pub(super) fn resources(&self) -> Vec<SavedResource> {
-        if let Some((_, resources)) = &self.stable {
-            return resources.clone();
-        }
-        let awaits_first = |state: &TypeState| state.is_requested && !state.has_response;
-        // Envoy requests a route table only after it has processed the scope that names it.
-        let lacks_scopes = self
-            .types
-            .get(SCOPE)
-            .is_some_and(|scopes| awaits_first(scopes) || !scopes.offered.is_empty());
-        // It requests the secrets of a login only after it has processed the table.
-        let lacks_tables = self.types.get(ROUTE).is_some_and(|tables| {
-            let is_awaited = |name| lacks_scopes || tables.subscribed.contains(name);
-            tables.saved.keys().any(is_awaited)
-        });
-        let mut resources = Vec::new();
-        for (type_url, state) in &self.types {
-            let offered = state.offered.iter().flat_map(|(_, resources)| resources);
-            let offered: BTreeSet<_> = offered.map(|resource| &resource.name).collect();
-            let is_needed = |name: &String| {
-                state.subscribed.contains(name)
-                    || offered.contains(name)
-                    || type_url == LISTENER && self.rejected.contains_key(name)
-                    || type_url == SCOPE && awaits_first(state)
-                    || type_url == ROUTE && lacks_scopes
-                    || name.starts_with(LOGIN_SECRET_PREFIX) && lacks_tables
-            };
-            let needed = state.saved.iter().filter(|(name, _)| is_needed(name));
-            resources.extend(
-                state
-                    .held
-                    .iter()
-                    .chain(needed)
-                    .map(|(_, saved)| saved.clone()),
-            );
-        }
-        resources
     }
 }
 

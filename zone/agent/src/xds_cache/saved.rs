@@ -1,4 +1,4 @@
-//! The format of the saved configuration.
+//! The saved configuration, and whether a process can use it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,14 +7,11 @@ use jiff::Timestamp;
 use memchr::memmem;
 use prost::Message;
 
-use torii_proto::envoy::service::discovery::v3::Resource;
-
 use super::accepted::SavedResource;
 use crate::ProxyRequest;
 use crate::bootstrap_patch::update_process;
 
-/// A bootstrap and the xDS resources that Envoy accepted. It holds private keys, so `Debug` omits
-/// its content.
+/// The bootstrap, and what the saved resources were made for. `Debug` omits the content.
 #[derive(Clone, Message)]
 #[prost(skip_debug)]
 pub(crate) struct SavedConfig {
@@ -30,11 +27,6 @@ pub(crate) struct SavedConfig {
     /// When the zone last confirmed it, in Unix seconds. 0 if the configuration was not read from a file.
     #[prost(int64, tag = "4")]
     pub(crate) saved_at: i64,
-    #[prost(message, repeated, tag = "5")]
-    resources: Vec<Resource>,
-    /// Listeners that a stricter version has replaced, although Envoy rejected that version.
-    #[prost(message, repeated, tag = "6")]
-    superseded: Vec<Resource>,
     /// The `system_version_info` of the zone's last response.
     #[prost(string, tag = "7")]
     pub(super) version: String,
@@ -45,7 +37,7 @@ pub(crate) struct SavedConfig {
 
 impl std::fmt::Debug for SavedConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "SavedConfig({} resources)", self.resources.len())
+        write!(f, "SavedConfig({})", self.name)
     }
 }
 
@@ -68,35 +60,47 @@ impl SavedConfig {
         }
     }
 
-    /// Decodes a file, and adapts it to the process of `request`.
+    /// Adapts the content of a file to the process of `request`.
     ///
     /// # Errors
     /// Returns why this process cannot use it.
-    pub(crate) fn load(mut bytes: Vec<u8>, request: &ProxyRequest) -> Result<Self, &'static str> {
-        const UNKNOWN_FORMAT: &str = "another version of Torii saved it in an unknown format";
-        let own = Self::new(request);
-        let mut saved = Self::decode(bytes.as_slice()).map_err(|_| UNKNOWN_FORMAT)?;
-        if saved.settings != own.settings {
+    pub(crate) fn adapt(
+        &mut self,
+        resources: &mut [SavedResource],
+        request: &ProxyRequest,
+    ) -> Result<(), &'static str> {
+        let current = Self::new(request);
+        if self.settings != current.settings {
             return Err("the proxy's resource or flags have changed since it was saved");
         }
-        if saved.socket_dir != own.socket_dir {
+        if self.socket_dir != current.socket_dir {
             // Paths occur at any depth of nested messages. With the same length, replacing them
             // changes no length prefix.
-            if saved.socket_dir.len() != own.socket_dir.len()
-                || !Path::new(&saved.socket_dir).is_absolute()
+            if self.socket_dir.len() != current.socket_dir.len()
+                || !Path::new(&self.socket_dir).is_absolute()
             {
                 return Err("it was saved with another --work-dir or TMPDIR");
             }
-            let starts = Vec::from_iter(memmem::find_iter(&bytes, &saved.socket_dir));
-            for start in starts {
-                bytes[start..start + own.socket_dir.len()]
-                    .copy_from_slice(own.socket_dir.as_bytes());
+            let finder = memmem::Finder::new(&self.socket_dir);
+            for saved in resources {
+                let Some(body) = &mut Arc::make_mut(&mut saved.resource).resource else {
+                    continue;
+                };
+                let starts: Vec<_> = finder.find_iter(&body.value).collect();
+                for start in starts {
+                    body.value[start..start + current.socket_dir.len()]
+                        .copy_from_slice(current.socket_dir.as_bytes());
+                }
             }
-            saved = Self::decode(bytes.as_slice()).map_err(|_| UNKNOWN_FORMAT)?;
+            self.bootstrap = self
+                .bootstrap
+                .replace(&self.socket_dir, &current.socket_dir);
         }
-        saved.name = own.name;
-        saved.bootstrap = update_process(&saved.bootstrap, request).ok_or(UNKNOWN_FORMAT)?;
-        Ok(saved)
+        self.socket_dir = current.socket_dir;
+        self.name = current.name;
+        self.bootstrap = update_process(&self.bootstrap, request)
+            .ok_or("another version of Torii saved it in an unknown format")?;
+        Ok(())
     }
 
     /// Returns when the configuration was saved, if it is from a file.
@@ -104,34 +108,5 @@ impl SavedConfig {
         Timestamp::from_second(self.saved_at)
             .ok()
             .filter(|_| self.saved_at != 0)
-    }
-
-    pub(super) fn take_resources(&mut self) -> Vec<SavedResource> {
-        let saved = |is_superseded| {
-            move |resource| SavedResource {
-                resource: Arc::new(resource),
-                is_superseded,
-            }
-        };
-        let current = std::mem::take(&mut self.resources)
-            .into_iter()
-            .map(saved(false));
-        let superseded = std::mem::take(&mut self.superseded)
-            .into_iter()
-            .map(saved(true));
-        current.chain(superseded).collect()
-    }
-
-    pub(super) fn encode(mut self, resources: Vec<SavedResource>, now: Timestamp) -> Vec<u8> {
-        self.saved_at = now.as_second();
-        for saved in resources {
-            let list = if saved.is_superseded {
-                &mut self.superseded
-            } else {
-                &mut self.resources
-            };
-            list.push(Resource::clone(&saved.resource));
-        }
-        self.encode_to_vec()
     }
 }

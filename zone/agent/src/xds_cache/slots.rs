@@ -27,6 +27,9 @@ pub(super) fn drop_outdated_slots(tables: &[Resource], saved_tables: &Saved, slo
                 filters(TypeUrl::Route, &saved.resource)
             }))
     });
+    if !added.restricts() {
+        return;
+    }
     slots.retain(|name, slot| {
         !is_slot(name)
             || !((added & SlotFilters::of_slot(name))
@@ -37,6 +40,9 @@ pub(super) fn drop_outdated_slots(tables: &[Resource], saved_tables: &Saved, slo
 
 /// Drops the saved tables that need a filter which one of `slots` has lost since its saved version.
 pub(super) fn drop_outdated_tables(slots: &[Resource], saved_slots: &Saved, tables: &mut Saved) {
+    if tables.is_empty() {
+        return;
+    }
     let slots = slots.iter().filter(|slot| is_slot(&slot.name));
     let lost = slots.fold(SlotFilters::NONE, |all, slot| {
         // A slot that was dropped may have been filled.

@@ -8,6 +8,14 @@ use torii_render::slot::{self, SlotFilters};
 
 use super::*;
 
+impl AcceptedConfig {
+    /// Returns what a file would have after all changes so far.
+    fn resources(&mut self) -> Vec<SavedResource> {
+        self.stage();
+        self.staged.values().flatten().cloned().collect()
+    }
+}
+
 fn resource(type_url: &str, name: &str, version: &str, value: Vec<u8>) -> Resource {
     let type_url = type_url.to_owned();
     Resource {
@@ -86,7 +94,11 @@ fn served(config: &mut AcceptedConfig, request: &DeltaDiscoveryRequest) -> Vec<S
         .collect()
 }
 
-fn served_after_restart(config: &AcceptedConfig, type_url: &str, names: &[&str]) -> Vec<String> {
+fn served_after_restart(
+    config: &mut AcceptedConfig,
+    type_url: &str,
+    names: &[&str],
+) -> Vec<String> {
     served(
         &mut AcceptedConfig::new(config.resources()),
         &request(type_url, names),
@@ -115,10 +127,10 @@ fn restart_serves_last_accepted_version_of_what_envoy_uses() {
         ..request(ROUTE, &["a", "c"])
     });
     assert_eq!(
-        served_after_restart(&config, ROUTE, &["a", "b", "c"]),
+        served_after_restart(&mut config, ROUTE, &["a", "b", "c"]),
         ["a1", "empty", "c1"]
     );
-    assert_eq!(served_after_restart(&config, LISTENER, &[]), ["1"]);
+    assert_eq!(served_after_restart(&mut config, LISTENER, &[]), ["1"]);
 
     let mut restarted = AcceptedConfig::new(config.resources());
     served(&mut restarted, &request(LISTENER, &[]));
@@ -141,7 +153,7 @@ fn rejected_listener_falls_back_only_if_as_protected() {
             !reject(&mut running, listener("2", newer)),
             "Envoy keeps its own"
         );
-        assert_eq!(served_after_restart(&running, LISTENER, &[]), expected);
+        assert_eq!(served_after_restart(&mut running, LISTENER, &[]), expected);
 
         for saved in [before_change, running.resources()] {
             let mut restarted = connected(saved);
@@ -160,7 +172,10 @@ fn superseded_listener_is_saved_again_once_zone_stops_sending_newer_one() {
     for (is_connected, expected) in [(false, 0), (true, 1)] {
         config.set_connected(is_connected);
         (0..=REJECTION_MINUTES).for_each(|_| config.record_minute());
-        assert_eq!(served_after_restart(&config, LISTENER, &[]).len(), expected);
+        assert_eq!(
+            served_after_restart(&mut config, LISTENER, &[]).len(),
+            expected
+        );
     }
 }
 
@@ -195,7 +210,7 @@ fn crash_during_start_keeps_scopes_and_their_routes() {
     accept(&mut earlier, scope.clone());
     earlier.record_request(&request(ROUTE, &["a"]));
     accept(&mut earlier, resource(ROUTE, "a", "a1", Vec::new()));
-    let saved = |config: &AcceptedConfig| {
+    let saved = |config: &mut AcceptedConfig| {
         [
             served_after_restart(config, SCOPE, &[]),
             served_after_restart(config, ROUTE, &["a"]),
@@ -206,12 +221,12 @@ fn crash_during_start_keeps_scopes_and_their_routes() {
     let mut config = connected(earlier.resources());
     config.record_request(&request(SCOPE, &[]));
     accept(&mut config, listener("1", &[false]));
-    assert_eq!(saved(&config), ["s1", "a1"]);
+    assert_eq!(saved(&mut config), ["s1", "a1"]);
     let ack = offer(&mut config, scope);
-    assert_eq!(saved(&config), ["s1", "a1"]);
+    assert_eq!(saved(&mut config), ["s1", "a1"]);
     config.record_request(&ack);
     assert_eq!(
-        saved(&config),
+        saved(&mut config),
         ["s1", "empty"],
         "no scope has named the table"
     );
@@ -256,8 +271,8 @@ fn restart_never_serves_table_with_slot_that_lacks_its_filters() {
         let mut second = subscribed(first.resources());
         accept(&mut second, with_filters(received, "new", after));
         let (table, slot) = expected;
-        assert_eq!(served_after_restart(&second, ROUTE, &["web"]), table);
-        let served = served_after_restart(&second, EXTENSION, &["policies:web:authentication"]);
+        assert_eq!(served_after_restart(&mut second, ROUTE, &["web"]), table);
+        let served = served_after_restart(&mut second, EXTENSION, &["policies:web:authentication"]);
         assert_eq!(served, slot);
     }
 }
@@ -272,9 +287,12 @@ fn secrets_of_login_are_kept_with_their_saved_table() {
     accept(&mut first, resource(secret, "login:a", "1", Vec::new()));
     let mut second = connected(first.resources());
     second.record_request(&request(ROUTE, &["web"]));
-    assert_eq!(served_after_restart(&second, secret, &["login:a"]), ["1"]);
+    assert_eq!(
+        served_after_restart(&mut second, secret, &["login:a"]),
+        ["1"]
+    );
     accept(&mut second, resource(ROUTE, "web", "2", Vec::new()));
-    assert!(served_after_restart(&second, secret, &["login:a"]).is_empty());
+    assert!(served_after_restart(&mut second, secret, &["login:a"]).is_empty());
 }
 
 #[test]
@@ -313,4 +331,21 @@ fn canary_saves_stable_version_until_that_changes() {
     config.record_request(&ack);
     config.forget_candidate();
     assert!(config.version().is_some());
+}
+
+#[test]
+fn change_is_handed_over_alone_and_not_kept() {
+    let mut config = connected(Vec::new());
+    config.record_request(&request(CLUSTER, &[]));
+    for name in ["a", "b", "c"] {
+        accept(&mut config, resource(CLUSTER, name, "1", Vec::new()));
+    }
+    assert_eq!(config.take_changes().len(), 3);
+    accept(&mut config, resource(CLUSTER, "b", "2", Vec::new()));
+    let changes: Vec<_> = config.take_changes().into_values().collect();
+    let [Some(changed)] = &changes[..] else {
+        panic!("expected one update");
+    };
+    assert_eq!(changed.resource.version, "2");
+    assert_eq!(Arc::strong_count(&changed.resource), 1);
 }

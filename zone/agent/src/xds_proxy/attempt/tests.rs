@@ -36,7 +36,7 @@ async fn open_proxy(dir: &Path, body: &str) -> (XdsProxy, StubServer) {
         &ZoneAddresses::new(&urls).unwrap(),
         credentials,
         EnvoyAdmin::new(&dir.join("admin")),
-        XdsCache::new(StateDir::default(), saved),
+        XdsCache::new(StateDir::default(), saved, Vec::new()),
     );
     (proxy.unwrap(), zone)
 }
