@@ -209,6 +209,11 @@ impl XdsCache {
         self.lock().has_warming_clusters()
     }
 
+    /// Returns whether Envoy is busy with a response, after which it may request more.
+    pub(crate) fn is_applying(&self) -> bool {
+        self.lock().is_applying()
+    }
+
     /// Returns whether Envoy waits for something that the saved configuration has.
     pub(crate) fn can_serve(&self) -> bool {
         self.header.saved_at().is_some() && self.lock().lacks_saved_resources()

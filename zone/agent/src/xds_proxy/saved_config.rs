@@ -28,6 +28,8 @@ pub(super) const PATH: &str =
 /// Time without a request after which a stream from disk ends, so that Envoy tries the zone. If that
 /// fails and Envoy needs more, it gets another one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Replaces [`IDLE_TIMEOUT`] while Envoy applies a response, which takes seconds for a large one.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which the listeners wait for a DNS lookup or a first health check.
 const WARMING_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -140,6 +142,7 @@ impl SavedStream {
         let deadline = match &self.held {
             Some((_, deadline)) if self.cache.has_warming_clusters() => *deadline,
             Some(_) => Instant::now(),
+            None if self.cache.is_applying() => Instant::now() + APPLY_TIMEOUT,
             None => Instant::now() + IDLE_TIMEOUT,
         };
         match tokio::time::timeout_at(deadline, self.requests.message()).await {

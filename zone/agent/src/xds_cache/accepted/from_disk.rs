@@ -106,6 +106,16 @@ impl AcceptedConfig {
             .is_some_and(|clusters| !clusters.offered.is_empty())
     }
 
+    /// Returns whether Envoy has yet to answer a response of this stream. Once it has listeners,
+    /// clusters do not count, because a backend can keep one warming for any time.
+    pub(in crate::xds_cache) fn is_applying(&self) -> bool {
+        self.types.iter().any(|(type_url, state)| {
+            state.is_requested_on_stream
+                && !state.offered.is_empty()
+                && !(type_url == CLUSTER && self.has_listeners)
+        })
+    }
+
     fn offer(
         &mut self,
         type_url: &str,

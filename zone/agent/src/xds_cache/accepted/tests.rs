@@ -334,6 +334,21 @@ fn canary_saves_stable_version_until_that_changes() {
 }
 
 #[test]
+fn stream_from_disk_waits_for_listeners_but_not_for_warming_clusters() {
+    let mut config = AcceptedConfig::new(Vec::new());
+    config.start_stream(Source::Disk);
+    config.respond(&request(CLUSTER, &[])).unwrap();
+    assert!(config.is_applying());
+    let listeners = config.respond(&request(LISTENER, &[])).unwrap();
+    assert!(config.is_applying());
+    config.respond(&DeltaDiscoveryRequest {
+        response_nonce: listeners.nonce,
+        ..request(LISTENER, &[])
+    });
+    assert!(!config.is_applying());
+}
+
+#[test]
 fn change_is_handed_over_alone_and_not_kept() {
     let mut config = connected(Vec::new());
     config.record_request(&request(CLUSTER, &[]));
