@@ -10,6 +10,9 @@ use torii_resource::duration::DurationArg;
 
 use crate::{ApplicationProbe, ProxyType, parse_readiness_address, parse_variable};
 
+/// The environment variable of `--start-from-saved`.
+pub const START_FROM_SAVED_ENV_VAR: &str = "TORII_DP_START_FROM_SAVED";
+
 /// Configuration of the data plane agent.
 #[derive(Args, Debug)]
 pub struct AgentFlags {
@@ -117,6 +120,20 @@ pub struct AgentFlags {
         default_value = "720h"
     )]
     pub(crate) max_saved_age: DurationArg,
+
+    /// Serve the saved configuration at once, without asking the zone first. Changes that were made
+    /// while the proxy was stopped apply a few seconds later
+    #[arg(
+        long,
+        env = START_FROM_SAVED_ENV_VAR,
+        value_name = "BOOL",
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value_t = false,
+        default_missing_value = "true"
+    )]
+    pub(crate) start_from_saved: bool,
 
     /// Memory for this process and Envoy, in MiB. Near the limit, a gateway, ingress or egress sheds
     /// load. 0 sets no limit [default: the limit of the cgroup, or the host's memory]

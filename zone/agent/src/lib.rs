@@ -44,7 +44,7 @@ mod zone_drain;
 mod tests;
 
 pub use admin::EnvoyAdmin;
-pub use config::AgentFlags;
+pub use config::{AgentFlags, START_FROM_SAVED_ENV_VAR};
 pub use drain::OpenConnections;
 pub use envoy::{EnvoyVersion, find_envoy};
 pub use error::DataplaneError;

@@ -254,6 +254,7 @@ impl AgentFlags {
                 retry_timeout: self.retry_timeout.0,
             },
             max_age: self.max_saved_age.0,
+            prefers_saved: self.start_from_saved && !is_successor,
             request: &request,
             state_dir: &StateDir::new(self.state_dir.as_deref(), &proxy),
             sockets: SocketPaths {

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
+use torii_agent::START_FROM_SAVED_ENV_VAR;
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_auth::DataplaneRole;
 use torii_client::RestClient;
@@ -242,20 +243,22 @@ impl<'a> Proxies<'a> {
         let files = entries.into_iter().flatten().flatten();
         let saved = files.filter_map(|entry| fs::read(entry.path().join(PROXY_FILE)).ok());
         for proxy in Vec::from_iter(saved.filter_map(|json| serde_json::from_slice(&json).ok())) {
-            self.start(proxy)?;
+            let server = self.processes.proxy(&proxy)?;
+            // A starting zone accepts connections long before it can configure a large gateway.
+            server.set_variable(START_FROM_SAVED_ENV_VAR, Some("true"));
+            self.start(proxy, server);
         }
         Ok(())
     }
 
-    fn start(&mut self, proxy: GatewayProxy) -> Result<(), Failure> {
-        let server = Arc::new(self.processes.proxy(&proxy)?);
+    fn start(&mut self, proxy: GatewayProxy, server: Server) {
+        let server = Arc::new(server);
         let (own, terminal) = (Arc::clone(&server), self.terminal);
         let task = tokio::spawn(async move {
             let Err(failure) = keep_running(&own, false, terminal).await;
             error::report(&failure, terminal);
         });
         self.running.insert(proxy, RunningProxy { server, task });
-        Ok(())
     }
 
     /// Starts and stops proxies as the zone's gateways change.
@@ -280,6 +283,10 @@ impl<'a> Proxies<'a> {
         let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
         let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
         gateways.extend(zone.list(kinds[1], None).await?);
+        // The zone is up, so a proxy that exits from now on can miss changes.
+        for running in self.running.values() {
+            running.server.set_variable(START_FROM_SAVED_ENV_VAR, None);
+        }
         let previous = self.ports.clone();
         let (wanted, mut warnings) = choose(&gateways, &mut self.ports);
         for (port, gateway) in &self.ports {
@@ -328,7 +335,7 @@ impl<'a> Proxies<'a> {
         }
         if !self.running.contains_key(proxy) {
             dir.write(&proxy.file(PROXY_FILE), &json!(proxy).to_string())?;
-            self.start(proxy.clone())?;
+            self.start(proxy.clone(), self.processes.proxy(proxy)?);
         }
         Ok(())
     }

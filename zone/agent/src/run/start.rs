@@ -26,6 +26,8 @@ pub(super) struct Start<'a> {
     pub(super) client: BootstrapClient<'a>,
     pub(super) request: &'a ProxyRequest,
     pub(super) max_age: Duration,
+    /// Whether a saved configuration is used without asking the zone.
+    pub(super) prefers_saved: bool,
     pub(super) state_dir: &'a StateDir,
     pub(super) sockets: SocketPaths<'a>,
 }
@@ -46,9 +48,15 @@ impl Start<'_> {
         }
         let Some((saved, resources)) = self.read_saved(&cipher) else {
             let mut config = SavedConfig::new(self.request);
-            config.bootstrap = self.fetch(&self.client, credentials).await?;
+            config.set_bootstrap(self.fetch(&self.client, credentials).await?, self.request);
             return Ok((config, Vec::new(), Source::Zone));
         };
+        let saved_at = saved.saved_at().unwrap_or_default();
+        // Only a start can replace the bootstrap, so the first one after an upgrade asks the zone.
+        if self.prefers_saved && saved.has_bootstrap_for(self.request) {
+            tracing::info!(%saved_at, "starting from the saved configuration");
+            return Ok((saved, resources, Source::Disk));
+        }
         let once = BootstrapClient {
             retry_timeout: Duration::ZERO,
             ..self.client
@@ -57,7 +65,7 @@ impl Start<'_> {
         {
             Ok(Ok(bootstrap)) => {
                 let mut config = saved;
-                config.bootstrap = bootstrap;
+                config.set_bootstrap(bootstrap, self.request);
                 return Ok((config, resources, Source::Zone));
             }
             // A proxy that the zone rejects after the timeout keeps serving too, and status lists it.
@@ -72,7 +80,6 @@ impl Start<'_> {
             Ok(Err(error)) => return Err(error),
             Err(_) => format!("no response within {ZONE_TIMEOUT:?}"),
         };
-        let saved_at = saved.saved_at().unwrap_or_default();
         tracing::warn!(reason, %saved_at, "the zone is not available; starting from the saved configuration");
         Ok((saved, resources, Source::Disk))
     }

@@ -33,6 +33,9 @@ pub(crate) struct SavedConfig {
     /// The name of the proxy.
     #[prost(string, tag = "8")]
     pub(super) name: String,
+    /// The versions and the properties of the host for which the zone made the bootstrap.
+    #[prost(string, tag = "9")]
+    bootstrap_inputs: String,
 }
 
 impl std::fmt::Debug for SavedConfig {
@@ -103,10 +106,32 @@ impl SavedConfig {
         Ok(())
     }
 
+    /// Stores the bootstrap with which the zone has answered `request`.
+    pub(crate) fn set_bootstrap(&mut self, bootstrap: String, request: &ProxyRequest) {
+        self.bootstrap = bootstrap;
+        self.bootstrap_inputs = bootstrap_inputs(request);
+    }
+
+    /// Returns whether the bootstrap was made for the versions and the host of `request`.
+    pub(crate) fn has_bootstrap_for(&self, request: &ProxyRequest) -> bool {
+        self.bootstrap_inputs == bootstrap_inputs(request)
+    }
+
     /// Returns when the configuration was saved, if it is from a file.
     pub(crate) fn saved_at(&self) -> Option<Timestamp> {
         Timestamp::from_second(self.saved_at)
             .ok()
             .filter(|_| self.saved_at != 0)
     }
+}
+
+fn bootstrap_inputs(request: &ProxyRequest) -> String {
+    let inputs = serde_json::json!([
+        request.version,
+        request.features,
+        request.resources.max_heap_size_bytes,
+        request.system_ca_path,
+        request.ipv6_enabled,
+    ]);
+    inputs.to_string()
 }
