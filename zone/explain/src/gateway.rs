@@ -45,7 +45,7 @@ impl Reached<'_> {
 pub(crate) enum Detail {
     /// Also why each other host and route was not selected.
     Alternatives,
-    /// Nothing about hosts and routes, which is much faster if there are thousands.
+    /// Nothing about chains, hosts and routes, which is much faster if there are thousands.
     Outcome,
 }
 
@@ -97,8 +97,13 @@ fn evaluate_connection<'a>(
     if let Some(closed) = select::tls_mismatch(request, listener) {
         return closed;
     }
-    let Selected { step, value: found } = select::chain(request, &listener.chains);
-    explanation.filter_chain = step;
+    let found = if detail == Detail::Outcome {
+        select::find_chain(request, &listener.chains)
+    } else {
+        let Selected { step, value } = select::chain(request, &listener.chains);
+        explanation.filter_chain = step;
+        value
+    };
     let Some(chain) = found else {
         return RequestOutcome::Closed {
             reason: "no filter chain matches the server name".to_owned(),

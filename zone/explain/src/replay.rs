@@ -79,11 +79,21 @@ struct Located<'a> {
     headers: Headers,
 }
 
+/// The filter chains of the listeners that requests have reached, by the listener's address.
+type ChainIndexes<'a> = BTreeMap<usize, select::ChainIndex<'a>>;
+
 /// Returns the virtual host of a request, or `None` if the request ends before it has one.
-fn locate<'a>(gateway: &'a ir::Gateway, request: &GatewayRequest) -> Option<Located<'a>> {
+fn locate<'a>(
+    gateway: &'a ir::Gateway,
+    request: &GatewayRequest,
+    chains: &mut ChainIndexes<'a>,
+) -> Option<Located<'a>> {
     let listener = select::listener(request, &gateway.listeners).value;
     let listener = listener.filter(|own| select::tls_mismatch(request, own).is_none())?;
-    let chain = select::chain(request, &listener.chains).value?;
+    let chain = chains
+        .entry(address(listener))
+        .or_insert_with(|| select::ChainIndex::new(&listener.chains))
+        .find(request)?;
     let Traffic::Http { route_table } = &chain.traffic else {
         return None;
     };
@@ -116,6 +126,7 @@ pub fn replay(
     let mut comparison = Comparison {
         gateways: [before, after],
         now,
+        chains: ChainIndexes::new(),
         newly_rejected: BTreeMap::new(),
         changed_clusters,
         changed_routes: BTreeMap::new(),
@@ -152,7 +163,7 @@ pub fn replay(
             continue;
         }
         let request = sample.request(before);
-        let [old, new] = comparison.gateways.map(|own| locate(own, &request));
+        let [old, new] = comparison.locate(&request);
         let Some((change, routes)) =
             comparison.change(sample, &request, old.as_ref(), new.as_ref())
         else {
@@ -197,9 +208,10 @@ pub fn sampled_routes(
     samples.sort_by_key(|sample| (sample.port, sample.route, sample.path.len()));
     samples.dedup_by_key(|sample| (sample.port, sample.route));
     let (mut matcher, mut routes) = (RouteMatcher::default(), BTreeMap::new());
+    let mut chains = ChainIndexes::new();
     for sample in samples {
         let mut request = sample.request(gateway);
-        let Some(located) = locate(gateway, &request) else {
+        let Some(located) = locate(gateway, &request, &mut chains) else {
             continue;
         };
         matcher.recall(&located, sample.route).add_to(&mut request);
@@ -251,6 +263,7 @@ type ChangedRoutes<'a> = Option<Arc<[&'a ir::Route]>>;
 struct Comparison<'a> {
     gateways: [&'a ir::Gateway; 2],
     now: i64,
+    chains: ChainIndexes<'a>,
     /// The results of [`Self::is_newly_rejected`], by the address of the new chain and the server name.
     newly_rejected: BTreeMap<(usize, Option<String>), bool>,
     changed_clusters: BTreeSet<&'a str>,
@@ -287,6 +300,12 @@ impl<'a> Comparison<'a> {
         changed.into_values().collect()
     }
 
+    fn locate(&mut self, request: &GatewayRequest) -> [Option<Located<'a>>; 2] {
+        let chains = &mut self.chains;
+        self.gateways
+            .map(|gateway| locate(gateway, request, chains))
+    }
+
     fn changed_routes_for(&mut self, sample: &Sample<'_>) -> ChangedRoutes<'a> {
         let by_port = self.by_authority.get(sample.host);
         if let Some(known) = by_port.and_then(|own| own.get(&sample.port)) {
@@ -298,7 +317,7 @@ impl<'a> Comparison<'a> {
             ..*sample
         };
         let request = root.request(self.gateways[0]);
-        let changed = match self.gateways.map(|own| locate(own, &request)) {
+        let changed = match self.locate(&request) {
             [Some(old), Some(new)] if !self.is_newly_rejected(&request, &old, &new) => {
                 self.changed_routes(&old, &new)
             }

@@ -2,6 +2,7 @@
 //! alternatives were not selected.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_api_types::explain::{
@@ -141,14 +142,56 @@ pub(crate) fn tls_mismatch(
     })
 }
 
-/// Selects the filter chain by the lowercase SNI. Clients omit a trailing dot from the SNI.
-pub(crate) fn chain<'m>(request: &GatewayRequest, chains: &'m [Chain]) -> Selected<'m, Chain> {
-    let name = request
+/// Like [`chain`], without the alternatives.
+pub(crate) fn find_chain<'m>(request: &GatewayRequest, chains: &'m [Chain]) -> Option<&'m Chain> {
+    let name = server_name(request);
+    let ranked = chains
+        .iter()
+        .filter_map(|chain| Some((match_rank(&chain.server_name, &name)?, chain)));
+    ranked.min_by_key(|(rank, _)| *rank).map(|(_, chain)| chain)
+}
+
+/// Like [`find_chain`], for many requests among many chains.
+pub(crate) struct ChainIndex<'m>(BTreeMap<&'m str, &'m Chain>);
+
+impl<'m> ChainIndex<'m> {
+    pub(crate) fn new(chains: &'m [Chain]) -> Self {
+        let mut by_name = BTreeMap::new();
+        for chain in chains {
+            let name: &str = &chain.server_name;
+            by_name.entry(name).or_insert(chain);
+        }
+        Self(by_name)
+    }
+
+    pub(crate) fn find(&self, request: &GatewayRequest) -> Option<&'m Chain> {
+        let name = server_name(request);
+        let wildcard = |suffix: &str| self.0.get(format!("*{suffix}").as_str());
+        self.0
+            .get(name.as_str())
+            .or_else(|| {
+                name.char_indices()
+                    .skip(1)
+                    .find_map(|(start, _)| wildcard(&name[start..]))
+            })
+            .or_else(|| wildcard(""))
+            .copied()
+    }
+}
+
+/// Returns the lowercase SNI. Clients omit a trailing dot from it.
+fn server_name(request: &GatewayRequest) -> String {
+    request
         .server_name
         .as_deref()
         .unwrap_or_default()
         .trim_end_matches('.')
-        .to_ascii_lowercase();
+        .to_ascii_lowercase()
+}
+
+/// Selects the filter chain by the SNI.
+pub(crate) fn chain<'m>(request: &GatewayRequest, chains: &'m [Chain]) -> Selected<'m, Chain> {
+    let name = server_name(request);
     let subject = if request.tls && !name.is_empty() {
         format!("server name {}", truncated(&name))
     } else if request.tls {

@@ -72,6 +72,55 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
 }
 
 #[test]
+fn chain_lookups_agree_with_explain() {
+    let mut index = Index::new("");
+    for text in BASE {
+        let stored = resource(text);
+        index.apply([(stored.key.clone(), Some(stored))]);
+    }
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "gw".to_owned(),
+    };
+    let gateway = Translator::default()
+        .translate(&index.view(&id).unwrap().group)
+        .gateway;
+    let all = ["*", "*.test", "*.b.test", "a.b.test"].map(|name| ir::Chain {
+        server_name: name.to_owned(),
+        ..gateway.listeners[0].chains[0].clone()
+    });
+    for chains in [&all[..], &all[1..]] {
+        for name in [
+            "",
+            "test",
+            ".test",
+            "b.test",
+            "A.b.test.",
+            "x.a.b.test",
+            "é.test",
+        ] {
+            let request = GatewayRequest {
+                tls: true,
+                port: None,
+                server_name: Some(name.to_owned()),
+                authority: name.to_owned(),
+                method: "GET".to_owned(),
+                target: "/".to_owned(),
+                headers: Vec::new(),
+                client_ip: None,
+            };
+            let expected = select::chain(&request, chains).value;
+            assert_eq!(select::find_chain(&request, chains), expected, "{name}");
+            assert_eq!(
+                select::ChainIndex::new(chains).find(&request),
+                expected,
+                "{name}"
+            );
+        }
+    }
+}
+
+#[test]
 fn conditions_of_matched_route_hold_and_others_are_open() {
     let plain = &["/a blue"][..];
     let split = &["/a green x=on", "/a blue"][..];
