@@ -53,6 +53,7 @@ const fn type_label(type_url: TypeUrl) -> &'static str {
         TypeUrl::Runtime => "rtds",
         TypeUrl::ScopedRoute => "srds",
         TypeUrl::ExtensionConfig => "ecds",
+        TypeUrl::Certificate => "certificates",
     }
 }
 

@@ -285,7 +285,7 @@ impl Session {
 pub(crate) fn is_wildcard_type(type_url: TypeUrl) -> bool {
     matches!(
         type_url,
-        TypeUrl::Cluster | TypeUrl::Listener | TypeUrl::ScopedRoute
+        TypeUrl::Cluster | TypeUrl::Listener | TypeUrl::ScopedRoute | TypeUrl::Certificate
     )
 }
 

@@ -28,7 +28,7 @@ pub struct ConfigDocument {
     pub clusters: BTreeMap<String, Value>,
     /// EDS resources.
     pub endpoints: BTreeMap<String, Value>,
-    /// SDS resources.
+    /// SDS resources, including those that Envoy gets on demand.
     pub secrets: BTreeMap<String, Value>,
     /// RTDS resources.
     pub runtimes: BTreeMap<String, Value>,
@@ -69,9 +69,9 @@ impl ConfigDocument {
         resource: &XdsResource,
         redaction: RedactionMode,
     ) -> Result<Value, DescriptorError> {
-        let mut json = descriptor::to_json(type_url.as_str(), &resource.body)?;
+        let mut json = descriptor::to_json(type_url.message_type(), &resource.body)?;
         if redaction == RedactionMode::Masked {
-            redact::mask_envoy_message(type_url.as_str(), &mut json);
+            redact::mask_envoy_message(type_url.message_type(), &mut json);
         }
         normalize_whole_numbers(&mut json);
         Ok(json)
@@ -94,7 +94,7 @@ impl ConfigDocument {
             TypeUrl::Endpoint => &mut self.endpoints,
             TypeUrl::Listener => &mut self.listeners,
             TypeUrl::Route => &mut self.routes,
-            TypeUrl::Secret => &mut self.secrets,
+            TypeUrl::Secret | TypeUrl::Certificate => &mut self.secrets,
             TypeUrl::Runtime => &mut self.runtimes,
             TypeUrl::ScopedRoute => &mut self.scoped_routes,
             TypeUrl::ExtensionConfig => &mut self.extension_configs,

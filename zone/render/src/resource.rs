@@ -41,11 +41,13 @@ pub enum TypeUrl {
     ScopedRoute,
     /// ECDS.
     ExtensionConfig,
+    /// A certificate that the data plane agent subscribes to, and gives to Envoy on demand (decision 054).
+    Certificate,
 }
 
 impl TypeUrl {
     /// All types, in `Ord` order.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Cluster,
         Self::Endpoint,
         Self::Listener,
@@ -54,6 +56,7 @@ impl TypeUrl {
         Self::Runtime,
         Self::ScopedRoute,
         Self::ExtensionConfig,
+        Self::Certificate,
     ];
 
     /// Returns the type URL.
@@ -71,6 +74,15 @@ impl TypeUrl {
             Self::ExtensionConfig => {
                 "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig"
             }
+            Self::Certificate => "type.googleapis.com/torii.OnDemandCertificate",
+        }
+    }
+
+    /// Returns the type URL of the message in a resource's body.
+    pub const fn message_type(self) -> &'static str {
+        match self {
+            Self::Certificate => Self::Secret.as_str(),
+            _ => self.as_str(),
         }
     }
 

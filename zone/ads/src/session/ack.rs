@@ -97,7 +97,8 @@ impl Session {
             | TypeUrl::Secret
             | TypeUrl::Runtime
             | TypeUrl::ScopedRoute
-            | TypeUrl::ExtensionConfig => {}
+            | TypeUrl::ExtensionConfig
+            | TypeUrl::Certificate => {}
         }
     }
 

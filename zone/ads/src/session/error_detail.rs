@@ -19,7 +19,7 @@ pub(super) fn lacks_reason(detail: &str) -> bool {
 /// Returns Envoy's error detail in a form that is safe to display. Removes resource dumps, which
 /// may contain keys, and replaces the entire detail for secrets.
 pub(super) fn sanitize_error_detail(type_url: TypeUrl, message: &str) -> String {
-    if type_url == TypeUrl::Secret {
+    if matches!(type_url, TypeUrl::Secret | TypeUrl::Certificate) {
         return "Envoy rejected this secret (error detail redacted because it may contain the key)"
             .to_owned();
     }

@@ -49,6 +49,7 @@ impl Session {
         for type_url in [
             TypeUrl::Runtime,
             TypeUrl::Secret,
+            TypeUrl::Certificate,
             TypeUrl::Cluster,
             TypeUrl::Endpoint,
         ] {
@@ -95,6 +96,10 @@ impl Session {
         let removals = self.take_unused_scopes(snapshot);
         if !removals.is_empty() {
             self.emit(TypeUrl::ScopedRoute, &desired, Vec::new(), removals, out);
+        }
+        let removals = self.take_unused_certificates(snapshot);
+        if !removals.is_empty() {
+            self.emit(TypeUrl::Certificate, &desired, Vec::new(), removals, out);
         }
         let removals = self.take_unused_clusters(snapshot);
         self.send_pending(TypeUrl::Cluster, &desired, &deferred, removals, out);
@@ -170,7 +175,8 @@ impl Session {
                 .is_some_and(|version| version.as_ref() == resource.version.as_str());
             // Keep one version of a resource in flight, so that a busy zone sends only the newest.
             // Clusters are exempt, because another cluster can delay their ACK for a long time.
-            let version_in_flight = type_url != TypeUrl::Cluster
+            // So is the runtime layer, whose mark must precede the resources of a rollout's candidate.
+            let version_in_flight = !matches!(type_url, TypeUrl::Cluster | TypeUrl::Runtime)
                 && state.in_flight.contains(name)
                 && !state.subscription.is_pending(name);
             let queued = one_by_one

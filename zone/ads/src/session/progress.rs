@@ -159,7 +159,7 @@ impl Session {
             pending.is_some_and(|pending| stuck || pending.removals.is_empty())
                 && self.are_upserts_sent(type_url)
         });
-        let subscribed = [TypeUrl::Cluster, TypeUrl::Listener]
+        let subscribed = [TypeUrl::Cluster, TypeUrl::Listener, TypeUrl::Certificate]
             .into_iter()
             .all(|type_url| {
                 self.types[type_url as usize].subscription.has_requested()

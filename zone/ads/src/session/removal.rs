@@ -50,7 +50,7 @@ impl Session {
     /// Endpoints and secrets have no other removals. Clusters have none of this kind, because a
     /// cluster in an uncertain state may be in use.
     pub(super) fn take_immediate_removals(&mut self, type_url: TypeUrl) -> Vec<Arc<str>> {
-        if type_url == TypeUrl::Cluster {
+        if matches!(type_url, TypeUrl::Cluster | TypeUrl::Certificate) {
             return Vec::new();
         }
         let requested = self.types[type_url as usize].subscription.pending_names();
@@ -61,6 +61,22 @@ impl Session {
             pending.removals.clear();
         }
         removals
+    }
+
+    /// Takes the removals of on-demand certificates, once Envoy has the listeners that may serve their
+    /// hostnames instead.
+    pub(super) fn take_unused_certificates(&mut self, snapshot: &XdsSnapshot) -> Vec<Arc<str>> {
+        let pending = self.types[TypeUrl::Certificate as usize].pending.as_ref();
+        let is_answered = |type_url: TypeUrl| self.types[type_url as usize].in_flight.is_empty();
+        let can_remove = pending.is_some_and(|pending| !pending.removals.is_empty())
+            && self.are_upserts_sent(TypeUrl::Listener)
+            && is_answered(TypeUrl::Listener)
+            && is_answered(TypeUrl::Secret)
+            && self.listener_dependencies_sent(snapshot);
+        if !can_remove {
+            return Vec::new();
+        }
+        self.take_removals(TypeUrl::Certificate, |_| true)
     }
 
     /// Takes the removals of scoped routes whose replacements are in place, meaning that Envoy has

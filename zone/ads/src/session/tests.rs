@@ -373,6 +373,7 @@ fn summary(response: &SessionResponse) -> String {
         T => "T",
         H => "H",
         X => "X",
+        TypeUrl::Certificate => "Certificate",
     }
     .to_owned();
     for resource in &response.upserts {

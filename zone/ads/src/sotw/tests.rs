@@ -118,7 +118,10 @@ fn resource_name(type_url: TypeUrl, body: &[u8]) -> String {
                 .name
         }
         TypeUrl::Runtime => Runtime::decode(body).expect("a runtime").name,
-        TypeUrl::Secret | TypeUrl::ScopedRoute | TypeUrl::ExtensionConfig => {
+        TypeUrl::Secret
+        | TypeUrl::ScopedRoute
+        | TypeUrl::ExtensionConfig
+        | TypeUrl::Certificate => {
             panic!("unexpected resource type")
         }
     }

@@ -253,7 +253,7 @@ fn build_resource(type_url: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, S
             listener.name
         }
         TypeUrl::Route => decode::<RouteConfiguration>(&body)?.name,
-        TypeUrl::Secret => decode::<Secret>(&body)?.name,
+        TypeUrl::Secret | TypeUrl::Certificate => decode::<Secret>(&body)?.name,
         TypeUrl::Runtime => decode::<Runtime>(&body)?.name,
         TypeUrl::ScopedRoute => decode::<ScopedRouteConfiguration>(&body)?.name,
         TypeUrl::ExtensionConfig => decode::<TypedExtensionConfig>(&body)?.name,

@@ -320,7 +320,7 @@ fn compare_snapshots(
             TypeUrl::Endpoint => "endpoint list",
             TypeUrl::Listener => "listener",
             TypeUrl::Route => "route configuration",
-            TypeUrl::Secret => "secret",
+            TypeUrl::Secret | TypeUrl::Certificate => "secret",
             TypeUrl::Runtime => "runtime layer",
             TypeUrl::ScopedRoute => "route scope",
             TypeUrl::ExtensionConfig => "filter configuration",
@@ -350,7 +350,7 @@ fn to_json(
 ) -> Result<Option<Value>, Problem> {
     let json = snapshot.get(type_url, name).map(|resource| match type_url {
         // Even a certificate is the content of a Secret.
-        TypeUrl::Secret => Ok(MASK.into()),
+        TypeUrl::Secret | TypeUrl::Certificate => Ok(MASK.into()),
         _ => ConfigDocument::resource(type_url, resource, RedactionMode::Masked),
     });
     json.transpose().map_err(|error| {

@@ -192,3 +192,17 @@ fn route_to_missing_cluster_is_sent_immediately() {
     envoy.desired(&gateway(2, "", "ghost", &["blue"]));
     assert_eq!(envoy.summaries(), ["R+r"]);
 }
+
+#[test]
+fn runtime_precedes_certificates_while_its_last_version_is_in_flight() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(1, &[runtime()]));
+    envoy.subscribe(T, &["gateway.listeners"]);
+    envoy.subscribe(TypeUrl::Certificate, &[]);
+    envoy.sent();
+    let changed = typed("gateway.listeners", &Runtime::default());
+    let certificate = (TypeUrl::Certificate, secret("443/a.test").1);
+    envoy.desired(&config(2, &[changed, certificate]));
+    let types: Vec<_> = envoy.sent().iter().map(|sent| sent.type_url).collect();
+    assert_eq!(types, [T, TypeUrl::Certificate]);
+}

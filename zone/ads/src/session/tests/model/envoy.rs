@@ -110,6 +110,7 @@ impl Envoy {
         follow_ups: &mut Vec<SessionRequest>,
     ) -> Result<(), TestCaseError> {
         match type_url {
+            TypeUrl::Certificate => unreachable!("only the agent subscribes to certificates"),
             C => {
                 let cluster = self.clusters.entry(resource.name.clone()).or_default();
                 if cluster
@@ -237,6 +238,7 @@ impl Envoy {
         follow_ups: &mut Vec<SessionRequest>,
     ) -> Result<(), TestCaseError> {
         match type_url {
+            TypeUrl::Certificate => unreachable!("only the agent subscribes to certificates"),
             C => {
                 let mut users = self.routes.values().chain(self.extensions.values());
                 let used = users.any(|user| user.clusters.iter().any(|used| used.as_ref() == name));
