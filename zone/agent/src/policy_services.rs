@@ -1,5 +1,5 @@
 //! The gRPC services that Envoy calls to enforce edge policies: basic authentication and the shared
-//! rate limit (decision 041).
+//! rate limit (decision 041). Envoy also gets the certificates that it loads on demand here.
 //!
 //! They have their own socket and tasks, so they keep answering while the xDS proxy is paused, shut
 //! down or handed over.
@@ -7,6 +7,7 @@
 mod authorization;
 mod passwords;
 mod rate_limit;
+mod secrets;
 
 use std::io;
 use std::path::Path;
@@ -24,6 +25,7 @@ use torii_proto::envoy::service::ratelimit::v3::rate_limit_service_server::RateL
 use crate::XdsProxy;
 use authorization::BasicAuthentication;
 use passwords::PasswordChecker;
+use secrets::SecretService;
 
 /// Maximum size of a call's metadata, in bytes. A full password file has about 100 kB.
 const MAX_METADATA_BYTES: u32 = 256 << 10;
@@ -55,12 +57,13 @@ impl PolicyServices {
             .http2_max_pending_accept_reset_streams(Some(MAX_CANCELED_CALLS))
             .add_service(AuthorizationServer::new(BasicAuthentication(checker)))
             .add_service(RateLimitServiceServer::new(limits))
+            .add_service(SecretService::new(xds_proxy.cache().certificates()))
             .serve_with_incoming(UnixListenerStream::new(UnixListener::bind(socket)?));
         let mut tasks = JoinSet::new();
         tasks.spawn(stream.run());
         tasks.spawn(async {
             if let Err(error) = server.await {
-                tracing::error!(%error, "failed to serve basic authentication and rate limits");
+                tracing::error!(%error, "failed to serve basic authentication, rate limits and certificates");
             }
         });
         Ok(Self { _tasks: tasks })

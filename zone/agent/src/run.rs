@@ -235,6 +235,7 @@ impl AgentFlags {
         if let Some(socket) = &policy_socket {
             let metadata = &mut request.dynamic_metadata;
             metadata.insert("torii.policySocket".to_owned(), absolute_path(socket));
+            metadata.insert("torii.certificates".to_owned(), "true".to_owned());
         }
         if dns_server.is_some() {
             request = request.with_dns();

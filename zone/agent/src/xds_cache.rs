@@ -1,6 +1,7 @@
 //! Saves the configuration that Envoy accepted, so that it can start without the zone (decision 037).
 
 mod accepted;
+mod certificates;
 mod file;
 mod protection;
 mod saved;
@@ -24,6 +25,7 @@ use crate::state_dir::StateFile;
 use accepted::AcceptedConfig;
 use accepted::Rejection;
 pub(crate) use accepted::{SavedResource, Source};
+pub(crate) use certificates::{Certificate, Certificates};
 use file::ConfigWriter;
 pub(crate) use file::read_config;
 pub(crate) use saved::SavedConfig;
@@ -48,6 +50,7 @@ struct LastContact {
 #[derive(Debug, Default)]
 pub(crate) struct XdsCache {
     accepted: Mutex<AcceptedConfig>,
+    certificates: Arc<Certificates>,
     contact: Mutex<LastContact>,
     changed: Notify,
     /// When the configuration was saved, while Envoy serves it without the zone.
@@ -79,9 +82,14 @@ impl XdsCache {
         config: SavedConfig,
         resources: Vec<SavedResource>,
     ) -> Self {
+        let certificates = Certificates::default();
+        for saved in &resources {
+            certificates.insert(&saved.resource);
+        }
         let accepted = AcceptedConfig::new(resources);
         Self {
             accepted: Mutex::new(accepted),
+            certificates: Arc::new(certificates),
             contact: Mutex::new(LastContact {
                 version: config.version.clone(),
                 at: config.saved_at(),
@@ -102,6 +110,11 @@ impl XdsCache {
     pub(crate) fn resume_saving(&self) {
         self.is_suspended.store(false, Ordering::Relaxed);
         self.changed.notify_one();
+    }
+
+    /// Returns the certificates that Envoy loads on demand.
+    pub(crate) fn certificates(&self) -> &Arc<Certificates> {
+        &self.certificates
     }
 
     /// Returns the directory of the file.

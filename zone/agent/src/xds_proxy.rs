@@ -10,7 +10,8 @@ mod attempt;
 mod body;
 mod channel;
 mod load_reports;
-mod messages;
+pub(crate) mod messages;
+mod relay;
 mod saved_config;
 pub(crate) mod token_renewal;
 
@@ -50,7 +51,8 @@ use attempt::AdsAttempt;
 use body::{RequestStream, ResponseStream};
 pub(crate) use channel::ZoneChannel;
 use load_reports::EnrichedLoadReports;
-use saved_config::{Observer, SavedAds};
+use relay::RequestRelay;
+use saved_config::SavedAds;
 
 /// HTTP/2 ping interval in both directions. It matches the zone's own, so that the agent does not
 /// hide a hung Envoy. Kuma zones treat pings more frequent than every 15 s as abuse.
@@ -276,9 +278,9 @@ impl StreamForwarder {
             self.cache.start_stream(Source::Zone);
             lock(&self.token_in_use).clone_from(&token);
         }
-        let observer = || is_cached.then(|| Observer::new(self));
+        let (requests, responses) = is_cached.then(|| relay::open(self)).unzip();
         let attempt = is_ads.then(|| AdsAttempt::start(self));
-        let (response, is_accepted) = match self.send(request, observer()).await {
+        let (response, is_accepted) = match self.send(request, requests).await {
             Ok(response) => {
                 let code = response.headers().get("grpc-status");
                 if code.is_some_and(|code| code == UNAUTHENTICATED) {
@@ -294,7 +296,7 @@ impl StreamForwarder {
                     tracing::info!(address = %self.zone.current(), "connected to the zone");
                 }
                 let stream = |body| {
-                    ResponseStream::new(body, self.last_error.clone(), observer(), attempt.clone())
+                    ResponseStream::new(body, self.last_error.clone(), responses, attempt.clone())
                 };
                 (response.map(stream).map(Either::Left), is_accepted)
             }
@@ -315,10 +317,10 @@ impl StreamForwarder {
     async fn send(
         &self,
         request: Request<Incoming>,
-        observer: Option<Observer>,
+        relay: Option<RequestRelay>,
     ) -> Result<Response<Incoming>, String> {
         let (head, body) = request.into_parts();
-        let body = RequestStream::new(body, self.shutdown.clone(), observer);
+        let body = RequestStream::new(body, self.shutdown.clone(), relay);
         let body = if head.uri.path() == load_reports::PATH {
             Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
         } else {

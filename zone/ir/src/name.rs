@@ -31,8 +31,20 @@ pub const PROBE_PREFIX: &str = "policy:health:";
 /// The cluster of the data plane agent, which checks passwords and forwards rate limit requests.
 pub const AGENT_CLUSTER: &str = "policy:agent";
 
+/// The cluster through which Envoy asks the data plane agent for certificates. It is not
+/// [`AGENT_CLUSTER`], so that handshakes cannot use up the limits of password checks.
+pub const CERTIFICATE_CLUSTER: &str = "policy:certificates";
+
+/// The gRPC metadata in which such a request states the port of the listener.
+pub const PORT_METADATA: &str = "x-torii-port";
+
 /// Start of the names of the secrets of logins. Envoy requests them after it acknowledges their routes.
 pub const LOGIN_SECRET_PREFIX: &str = "login:";
+
+/// Returns the name of the on-demand certificate for a lowercase hostname on a port.
+pub fn on_demand_certificate(port: u32, hostname: &str) -> String {
+    format!("{port}/{hostname}")
+}
 
 /// Returns the service of a cluster: the cluster name without its hash suffix.
 pub fn service_of_cluster(cluster: &str) -> &str {

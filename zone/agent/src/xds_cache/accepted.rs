@@ -22,8 +22,10 @@ const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 const SCOPE: &str = "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration";
 const EXTENSION: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
-/// The types of which Envoy requests all resources. It requests the others by name.
-const WILDCARD_TYPES: [&str; 3] = [LISTENER, CLUSTER, SCOPE];
+/// The agent requests this type for itself.
+pub(super) const CERTIFICATE: &str = TypeUrl::Certificate.as_str();
+/// The types of which all resources are requested. The others are requested by name.
+const WILDCARD_TYPES: [&str; 4] = [LISTENER, CLUSTER, SCOPE, CERTIFICATE];
 /// A zone repeats a rejected version at least every five minutes. If it has not for this long, the
 /// version was withdrawn, which xDS does not announce.
 const REJECTION_MINUTES: u32 = 11;
@@ -133,7 +135,14 @@ impl AcceptedConfig {
                 continue;
             };
             let state = config.types.entry(any.type_url.clone()).or_default();
-            state.saved.insert(saved.resource.name.clone(), saved);
+            let name = saved.resource.name.clone();
+            if any.type_url == CERTIFICATE {
+                // The agent serves it from the start, so no response will repeat it.
+                state.held.insert(name.clone(), None);
+                state.changed.insert(name, Some(saved));
+            } else {
+                state.saved.insert(name, saved);
+            }
         }
         config
     }

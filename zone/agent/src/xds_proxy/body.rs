@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::attempt::AdsAttempt;
 use super::log_grpc_error;
-use super::saved_config::Observer;
+use super::relay::{RequestRelay, ResponseRelay};
 
 /// Body of a stream to the zone.
 ///
@@ -19,18 +19,18 @@ use super::saved_config::Observer;
 pub(super) struct RequestStream {
     body: Incoming,
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
-    observer: Option<Observer>,
+    relay: Option<RequestRelay>,
 }
 
 impl RequestStream {
     pub(super) fn new(
         body: Incoming,
         shutdown: CancellationToken,
-        observer: Option<Observer>,
+        relay: Option<RequestRelay>,
     ) -> Self {
         Self {
             body,
-            observer,
+            relay,
             shutdown: Box::pin(shutdown.cancelled_owned()),
         }
     }
@@ -47,16 +47,27 @@ impl Body for RequestStream {
         if self.shutdown.as_mut().poll(context).is_ready() {
             return Poll::Ready(None);
         }
-        match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-            Some(Ok(frame)) => {
-                if let (Some(observer), Some(data)) = (&mut self.observer, frame.data_ref()) {
-                    observer.read_requests(data);
+        if let Some(relay) = &mut self.relay
+            && let Poll::Ready(Some(ack)) = relay.poll_ack(context)
+        {
+            return Poll::Ready(Some(Ok(Frame::data(ack))));
+        }
+        loop {
+            let mut frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                Some(Ok(frame)) => frame,
+                // hyper also reports a cancelled stream or a closed connection as the end of the body.
+                None if self.body.is_end_stream() => return Poll::Ready(None),
+                None | Some(Err(_)) => return Poll::Ready(Some(Err(StreamAborted))),
+            };
+            if let Some(relay) = &mut self.relay
+                && let Some(data) = frame.data_mut()
+            {
+                *data = relay.relay(data);
+                if data.is_empty() {
+                    continue;
                 }
-                Poll::Ready(Some(Ok(frame)))
             }
-            // hyper also reports a cancelled stream or a closed connection as the end of the body.
-            None if self.body.is_end_stream() => Poll::Ready(None),
-            None | Some(Err(_)) => Poll::Ready(Some(Err(StreamAborted))),
+            return Poll::Ready(Some(Ok(frame)));
         }
     }
 }
@@ -71,7 +82,7 @@ pub(super) struct StreamAborted;
 pub(super) struct ResponseStream {
     body: Incoming,
     last_error: Arc<Mutex<String>>,
-    observer: Option<Observer>,
+    relay: Option<ResponseRelay>,
     attempt: Option<Arc<AdsAttempt>>,
 }
 
@@ -79,7 +90,7 @@ impl ResponseStream {
     pub(super) fn new(
         body: Incoming,
         last_error: Arc<Mutex<String>>,
-        observer: Option<Observer>,
+        relay: Option<ResponseRelay>,
         attempt: Option<Arc<AdsAttempt>>,
     ) -> Self {
         // hyper does not poll a body that has ended.
@@ -91,7 +102,7 @@ impl ResponseStream {
         Self {
             body,
             last_error,
-            observer,
+            relay,
             attempt,
         }
     }
@@ -105,26 +116,33 @@ impl Body for ResponseStream {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let polled = Pin::new(&mut self.body).poll_frame(context);
-        if let Poll::Ready(Some(Ok(frame))) = &polled {
-            if let Some(trailers) = frame.trailers_ref() {
-                log_grpc_error(&self.last_error, trailers);
-            } else if let (Some(observer), Some(data)) = (&mut self.observer, frame.data_ref()) {
-                observer.read_responses(data);
+        loop {
+            let mut polled = ready!(Pin::new(&mut self.body).poll_frame(context));
+            let mut is_empty = false;
+            if let Some(Ok(frame)) = &mut polled {
+                if let Some(trailers) = frame.trailers_ref() {
+                    log_grpc_error(&self.last_error, trailers);
+                } else if let Some(relay) = &mut self.relay
+                    && let Some(data) = frame.data_mut()
+                {
+                    *data = relay.relay(data);
+                    is_empty = data.is_empty();
+                }
+            }
+            if let Some(attempt) = &self.attempt {
+                let is_data = matches!(&polled, Some(Ok(frame)) if frame.is_data());
+                if is_data {
+                    attempt.record_response();
+                }
+                if !is_data || self.body.is_end_stream() {
+                    attempt.fail();
+                }
+            }
+            // Envoy takes consecutive empty frames for a flood.
+            if !is_empty {
+                return Poll::Ready(polled);
             }
         }
-        if let Some(attempt) = &self.attempt
-            && let Poll::Ready(frame) = &polled
-        {
-            let is_data = matches!(frame, Some(Ok(frame)) if frame.is_data());
-            if is_data {
-                attempt.record_response();
-            }
-            if !is_data || self.body.is_end_stream() {
-                attempt.fail();
-            }
-        }
-        polled
     }
 
     fn is_end_stream(&self) -> bool {

@@ -1,21 +1,22 @@
-//! Splits the body of a gRPC stream into its messages.
+//! Splits the body of a gRPC stream into its messages, and encodes and decodes those.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use prost::Message;
 
 /// Length of a gRPC message prefix: the compression flag and the message length.
 pub(super) const PREFIX_LEN: usize = 5;
 
 /// The bytes of a stream that are not part of a complete message yet.
 #[derive(Debug, Default)]
-pub(super) struct MessageBuffer(BytesMut);
+pub(crate) struct MessageBuffer(BytesMut);
 
 impl MessageBuffer {
-    pub(super) fn push(&mut self, data: &[u8]) {
+    pub(crate) fn push(&mut self, data: &[u8]) {
         self.0.extend_from_slice(data);
     }
 
     /// Returns the next message, including its prefix, once it is complete.
-    pub(super) fn take(&mut self) -> Option<BytesMut> {
+    pub(crate) fn take(&mut self) -> Option<BytesMut> {
         let length = message_length(&self.0).filter(|length| self.0.len() >= *length)?;
         if self.0.len() == length {
             // An empty remainder would keep the capacity of the largest message.
@@ -31,4 +32,18 @@ pub(super) fn message_length(buffer: &[u8]) -> Option<usize> {
     usize::try_from(u32::from_be_bytes(length))
         .ok()
         .map(|length| PREFIX_LEN + length)
+}
+
+/// Decodes a message with its prefix. Neither Envoy nor a zone compresses xDS.
+pub(crate) fn decode<T: Message + Default>(message: &[u8]) -> Option<T> {
+    T::decode(message.get(PREFIX_LEN..)?).ok()
+}
+
+/// Encodes a message with its prefix.
+pub(crate) fn encode(message: &impl Message) -> Bytes {
+    let body = message.encode_to_vec();
+    let length = u32::try_from(body.len()).unwrap_or(u32::MAX);
+    [&[0_u8][..], &length.to_be_bytes()[..], &body[..]]
+        .concat()
+        .into()
 }

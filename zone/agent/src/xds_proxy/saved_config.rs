@@ -1,12 +1,9 @@
-//! Connects Envoy's ADS streams to the cache: observes those that go to the zone, and serves one from
-//! the saved configuration when Envoy needs that.
+//! Serves one of Envoy's ADS streams from the saved configuration.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::stream::BoxStream;
-use prost::Message;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -17,8 +14,6 @@ use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
 };
 
-use super::StreamForwarder;
-use super::messages::{MessageBuffer, PREFIX_LEN};
 use crate::XdsCache;
 use crate::xds_cache::Source;
 
@@ -32,49 +27,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which the listeners wait for a DNS lookup or a first health check.
 const WARMING_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// Reads one direction of an ADS stream to the zone.
-pub(super) struct Observer {
-    forwarder: Arc<StreamForwarder>,
-    messages: MessageBuffer,
-}
-
-impl Observer {
-    pub(super) fn new(forwarder: &Arc<StreamForwarder>) -> Self {
-        Self {
-            forwarder: Arc::clone(forwarder),
-            messages: MessageBuffer::default(),
-        }
-    }
-
-    pub(super) fn read_requests(&mut self, data: &[u8]) {
-        self.messages.push(data);
-        while let Some(message) = self.messages.take() {
-            if decode(&message).is_some_and(|request| self.forwarder.cache.record_request(&request))
-            {
-                tracing::warn!(
-                    "Envoy rejected a listener; falling back to its last accepted version"
-                );
-                self.forwarder.use_saved.store(true, Ordering::Relaxed);
-                self.forwarder.reconnect();
-            }
-        }
-    }
-
-    pub(super) fn read_responses(&mut self, data: &[u8]) {
-        self.messages.push(data);
-        while let Some(message) = self.messages.take() {
-            if let Some(response) = decode(&message) {
-                self.forwarder.cache.record_response(&response);
-            }
-        }
-    }
-}
-
-/// Decodes a message with its prefix. Neither Envoy nor a zone compresses xDS.
-fn decode<T: Message + Default>(message: &[u8]) -> Option<T> {
-    T::decode(message.get(PREFIX_LEN..)?).ok()
-}
 
 /// Serves ADS from the saved configuration.
 pub(super) struct SavedAds(Arc<XdsCache>);

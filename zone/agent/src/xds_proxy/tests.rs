@@ -4,6 +4,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http2 as client;
 
+use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use torii_render::TypeUrl;
 use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
@@ -132,4 +134,35 @@ fn grpc_message_is_decoded_and_escaped() {
         "Dataplane a/b: 100% %zz"
     );
     assert_eq!(decode_grpc_message(b"a%0Ab"), "a\\nb");
+}
+
+#[tokio::test]
+async fn relay_subscribes_to_certificates_and_hides_them_from_envoy() {
+    let zone = StubServer::https(&[StubReply::respond(200, "")]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let proxy = open_proxy(dir.path(), &zone.url(), &zone.ca_pem).await;
+    let (mut requests, mut responses) = relay::open(&proxy.forwarder);
+    let request = |type_url: TypeUrl, nonce: &str| {
+        messages::encode(&DeltaDiscoveryRequest {
+            type_url: type_url.to_string(),
+            response_nonce: nonce.to_owned(),
+            ..DeltaDiscoveryRequest::default()
+        })
+    };
+    let runtime = request(TypeUrl::Runtime, "");
+    assert!(requests.relay(&runtime[..9]).is_empty());
+    let expected = [runtime.clone(), request(TypeUrl::Certificate, "")].concat();
+    assert_eq!(requests.relay(&runtime[9..]), expected);
+    assert_eq!(requests.relay(&runtime), runtime);
+
+    let sent = [TypeUrl::Certificate, TypeUrl::Cluster].map(|type_url| {
+        messages::encode(&DeltaDiscoveryResponse {
+            type_url: type_url.to_string(),
+            nonce: "1".to_owned(),
+            ..DeltaDiscoveryResponse::default()
+        })
+    });
+    assert_eq!(responses.relay(&sent.concat()), sent[1]);
+    let ack = std::future::poll_fn(|context| requests.poll_ack(context)).await;
+    assert_eq!(ack, Some(request(TypeUrl::Certificate, "1")));
 }

@@ -364,3 +364,19 @@ fn change_is_handed_over_alone_and_not_kept() {
     assert_eq!(changed.resource.version, "2");
     assert_eq!(Arc::strong_count(&changed.resource), 1);
 }
+
+#[test]
+fn certificate_is_saved_across_restarts_until_zone_removes_it() {
+    let mut first = connected(Vec::new());
+    first.record_request(&request(CERTIFICATE, &[]));
+    accept(&mut first, resource(CERTIFICATE, "443/a", "1", Vec::new()));
+    let mut second = connected(first.resources());
+    second.record_request(&request(CERTIFICATE, &[]));
+    assert_eq!(second.resources().len(), 1);
+    second.record_response(&DeltaDiscoveryResponse {
+        type_url: CERTIFICATE.to_owned(),
+        removed_resources: vec!["443/a".to_owned()],
+        ..DeltaDiscoveryResponse::default()
+    });
+    assert!(second.resources().is_empty());
+}

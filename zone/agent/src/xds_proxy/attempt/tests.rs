@@ -50,7 +50,8 @@ fn assert_fallback(proxy: &XdsProxy, expected: bool) {
 
 #[tokio::test]
 async fn stream_that_ends_after_headers_falls_back_and_keeps_age() {
-    for body in ["", "part"] {
+    // No message, and an empty one.
+    for body in ["", "\0\0\0\0\0"] {
         let dir = tempfile::tempdir().unwrap();
         let (proxy, _zone) = open_proxy(dir.path(), body).await;
         let socket = UnixStream::connect(dir.path().join("xds")).await.unwrap();
