@@ -9402,7 +9402,16 @@ components:
                   - "1.3"
                   - null
                   description: The highest version. Defaults to `"1.3"`.
-              description: The TLS versions.
+                certificateLoading:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Eager
+                  - OnDemand
+                  - null
+                  description: "When proxies load the certificates of a Gateway's ListenerSets: `Eager` (the default) or `OnDemand`, which suits thousands of domains, but has neither session resumption nor HTTP/3."
+              description: The TLS versions, and when certificates are loaded.
           description: >-
             Sets how a gateway treats the connections of clients. A change drains the
             affected connections.

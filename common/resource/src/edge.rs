@@ -37,9 +37,9 @@ pub use authorization::{
     HttpAuthorization, SourceRanges,
 };
 pub use client_traffic::{
-    AmbiguousPaths, ClientAddress, ClientCertificate, ClientCertificateMode, ClientHeaders,
-    ClientTls, ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3, TlsVersion,
-    Underscores,
+    AmbiguousPaths, CertificateLoading, ClientAddress, ClientCertificate, ClientCertificateMode,
+    ClientHeaders, ClientTls, ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3,
+    TlsVersion, Underscores,
 };
 pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,

@@ -119,6 +119,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
     let port = text_field(metadata, &["dataplane.admin.port"]).parse().ok();
     let port = port.filter(|port| *port > 0).map(AdminAddress::Port);
     let files = path(&["metricsCertPath"]).zip(path(&["metricsKeyPath"]));
+    let policy_socket = path(&["dynamicMetadata", "torii.policySocket"]);
     AgentTelemetry {
         admin: path(&["torii.adminSocket"])
             .or_else(|| path(&["dataplane.admin.socketPath"]))
@@ -135,7 +136,9 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
         },
         counts_handshakes: text_field(metadata, &["dynamicMetadata", "torii.handshakes"]) == "true",
         traffic_waits: text_field(metadata, &["dynamicMetadata", "torii.trafficWaits"]) == "true",
-        policy_socket: path(&["dynamicMetadata", "torii.policySocket"]),
+        serves_certificates: policy_socket.is_some()
+            && text_field(metadata, &["dynamicMetadata", "torii.certificates"]) == "true",
+        policy_socket,
     }
 }
 

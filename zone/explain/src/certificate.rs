@@ -14,19 +14,28 @@ pub(crate) fn rejection(
     server_name: Option<&str>,
     now: Option<i64>,
 ) -> Option<String> {
-    let DownstreamTls::Terminate(_) = &chain.tls else {
-        return None;
-    };
     let requested = server_name.unwrap_or_default().to_ascii_lowercase();
-    let names = match chain.sni_certificates.get(&requested) {
-        Some(name) => vec![name.clone()],
-        None => chain.default_certificates(),
+    let secrets: Vec<_> = match chain.tls {
+        DownstreamTls::OnDemand { port } => vec![gateway.on_demand_certificate(port, &requested)?],
+        DownstreamTls::Terminate(_) => {
+            let names = match chain.sni_certificates.get(&requested) {
+                Some(name) => vec![name.clone()],
+                None => chain.default_certificates(),
+            };
+            if names.is_empty() && !chain.sni_certificates.is_empty() {
+                return Some("the gateway closes the connection, because it has no certificate for this server name: see `torii get acmecertificates`".to_owned());
+            }
+            names
+                .iter()
+                .filter_map(|name| gateway.secrets.get(name))
+                .collect()
+        }
+        DownstreamTls::None | DownstreamTls::Passthrough | DownstreamTls::Mesh => return None,
     };
-    if names.is_empty() && !chain.sni_certificates.is_empty() {
-        return Some("the gateway closes the connection, because it has no certificate for this server name: see `torii get acmecertificates`".to_owned());
-    }
-    let secrets = names.iter().filter_map(|name| gateway.secrets.get(name));
-    let certificates: Vec<_> = secrets.filter_map(|secret| parse(secret, now)).collect();
+    let certificates: Vec<_> = secrets
+        .into_iter()
+        .filter_map(|secret| parse(secret, now))
+        .collect();
     // Envoy presents a certificate for the server name if it has one.
     let mut presented = certificates.iter().filter(|certificate| {
         let mut hosts = certificate.hosts.iter();

@@ -110,6 +110,17 @@ fn evaluate_connection<'a>(
         };
     };
     reached.chain = Some(chain);
+    if let ir::DownstreamTls::OnDemand { port } = chain.tls {
+        let server_name = request.server_name.as_deref().unwrap_or_default();
+        if gateway.on_demand_certificate(port, server_name).is_none() {
+            let reason = "the TLS handshake fails, because no listener with a valid certificate has this server name";
+            return RequestOutcome::Closed {
+                reason: reason.to_owned(),
+            };
+        }
+        let note = "the certificate is loaded on demand, so TLS sessions are not resumed, and any other host than the server name gets 421";
+        explanation.notes.push(note.to_owned());
+    }
     if chain.tls == ir::DownstreamTls::Mesh {
         let note = "this is a cross-mesh listener, so the request must come through the sidecar of a mesh with mTLS; a direct connection is closed";
         explanation.notes.push(note.to_owned());
@@ -183,10 +194,15 @@ fn evaluate_request<'a>(
         chain,
         &mut headers,
     ));
-    let found = if detail == Detail::Outcome {
-        select::find_host(&headers.authority, table)
+    let authority: &str = if select::is_misdirected(request, chain, &headers.authority) {
+        ir::name::ANY_HOST
     } else {
-        let Selected { step, value } = select::host(&headers.authority, table);
+        &headers.authority
+    };
+    let found = if detail == Detail::Outcome {
+        select::find_host(authority, table)
+    } else {
+        let Selected { step, value } = select::host(authority, table);
         explanation.virtual_host = step;
         value
     };

@@ -279,7 +279,10 @@ impl<'a> Comparison<'a> {
     /// Returns the domains of the virtual hosts that may differ, or `*` if the listeners or secrets do.
     fn changed_domains(&self) -> BTreeSet<&'a str> {
         let [before, after] = self.gateways;
-        if before.listeners != after.listeners || before.secrets != after.secrets {
+        if before.listeners != after.listeners
+            || before.secrets != after.secrets
+            || before.on_demand_certificates != after.on_demand_certificates
+        {
             return BTreeSet::from(["*"]);
         }
         let tables = before.route_tables.iter().chain(&after.route_tables);

@@ -115,7 +115,9 @@ pub(crate) fn uses_tls(listener: &Listener) -> bool {
     listener.chains.iter().any(|chain| {
         matches!(
             chain.tls,
-            DownstreamTls::Passthrough | DownstreamTls::Terminate(_)
+            DownstreamTls::Passthrough
+                | DownstreamTls::Terminate(_)
+                | DownstreamTls::OnDemand { .. }
         )
     })
 }
@@ -200,6 +202,13 @@ pub(crate) fn chain<'m>(request: &GatewayRequest, chains: &'m [Chain]) -> Select
         "the connection".to_owned()
     };
     select_by_domain(&name, &subject, chains, |chain| &chain.server_name)
+}
+
+/// Returns whether a chain refuses `authority` because it is not the server name.
+pub(crate) fn is_misdirected(request: &GatewayRequest, chain: &Chain, authority: &str) -> bool {
+    let server_name = request.server_name.as_deref().unwrap_or_default();
+    let host = host_and_port(authority).0;
+    chain.is_on_demand() && !host.eq_ignore_ascii_case(server_name.trim_end_matches('.'))
 }
 
 /// Selects the virtual host by the Host header, lowercased and without the port.

@@ -160,6 +160,8 @@ pub struct ResolvedClientTraffic {
     pub client_ca: Option<Arc<CaBundle>>,
     /// Whether a client may have no certificate.
     pub is_certificate_optional: bool,
+    /// Whether proxies load the certificates of ListenerSets on demand.
+    pub loads_on_demand: bool,
 }
 
 /// What a policy is attached to, from the broadest to the most specific.

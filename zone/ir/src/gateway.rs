@@ -49,6 +49,9 @@ pub struct Gateway {
     /// Listener certificates and CA bundles.
     #[serde(skip_serializing_if = "is_default")]
     pub secrets: BTreeMap<SecretName, Arc<Secret>>,
+    /// The certificates that are loaded on demand, by [name](crate::name::on_demand_certificate).
+    #[serde(skip_serializing_if = "is_default")]
+    pub on_demand_certificates: OrdMap<Arc<str>, Arc<Secret>>,
     /// Whether a listener or cluster presents the proxy's mesh identity.
     #[serde(skip_serializing_if = "is_default")]
     pub needs_identity: bool,
@@ -86,6 +89,13 @@ pub struct HttpSettings {
 }
 
 impl Gateway {
+    /// Returns the certificate that a port loads on demand for a server name in any letter case.
+    pub fn on_demand_certificate(&self, port: u32, server_name: &str) -> Option<&Arc<Secret>> {
+        let hostname = crate::name::trim_trailing_dot(server_name).to_ascii_lowercase();
+        let name = crate::name::on_demand_certificate(port, &hostname);
+        self.on_demand_certificates.get(name.as_str())
+    }
+
     /// Returns the patches of all policies, in the order in which they apply.
     pub fn all_patches(&self) -> impl Iterator<Item = &Patches> {
         self.proxy_patches.iter().chain(&self.patches)

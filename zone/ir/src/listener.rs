@@ -71,6 +71,11 @@ pub struct Chain {
 }
 
 impl Chain {
+    /// Returns whether the chain loads its certificates on demand.
+    pub const fn is_on_demand(&self) -> bool {
+        matches!(self.tls, DownstreamTls::OnDemand { .. })
+    }
+
     /// Returns the certificates for the server names that have none in `sni_certificates`.
     pub fn default_certificates(&self) -> Vec<SecretName> {
         let DownstreamTls::Terminate(all) = &self.tls else {
@@ -177,6 +182,13 @@ pub enum DownstreamTls {
     Passthrough,
     /// TLS that is terminated with these certificates, of which there is at least one.
     Terminate(Vec<SecretName>),
+    /// TLS that is terminated with the [certificate](crate::Gateway::on_demand_certificate) of the server
+    /// name. The handshake fails if there is none. A request for any other host than the server name
+    /// gets 421.
+    OnDemand {
+        /// The port of the listener.
+        port: u32,
+    },
     /// mTLS from the proxies of any mesh (gateway-xds §2.6).
     Mesh,
 }

@@ -261,6 +261,8 @@ pub struct AgentTelemetry {
     pub counts_handshakes: bool,
     /// Whether the agent can parse how long a canceled request has waited.
     pub traffic_waits: bool,
+    /// Whether the agent serves on-demand certificates on its policy socket.
+    pub serves_certificates: bool,
     /// Path of the socket on which the agent checks passwords and forwards rate limit requests.
     pub policy_socket: Option<Arc<str>>,
 }
@@ -275,6 +277,7 @@ impl AgentTelemetry {
         traffic_format: TrafficFormat::Basic,
         counts_handshakes: false,
         traffic_waits: false,
+        serves_certificates: true,
         policy_socket: None,
     };
 }

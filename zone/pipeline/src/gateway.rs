@@ -1,6 +1,7 @@
 //! Connects the stages for a builtin gateway: translation of the index's view, rendering of the IR,
 //! and the user's patches. Each stage keeps its cache here.
 
+mod on_demand;
 mod per_proxy;
 
 use std::collections::BTreeMap;

@@ -84,6 +84,13 @@ impl GatewayRenderer {
             &gateway.endpoints,
             endpoint::render,
         );
+        update(
+            snapshot,
+            TypeUrl::Certificate,
+            &last.on_demand_certificates,
+            &gateway.on_demand_certificates,
+            |name, node| secret::render(&ir::SecretName::new(name), &node.content),
+        );
         if last.collector != gateway.collector {
             if let Some(collector) = &last.collector {
                 snapshot.remove(TypeUrl::Cluster, &collector.cluster);

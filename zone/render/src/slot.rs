@@ -35,6 +35,7 @@ use crate::wire;
 use crate::wire::view::{self, Node};
 
 pub use access::agent_cluster;
+pub(crate) use access::socket_cluster;
 pub use authentication::login_secrets;
 pub use closed::close_protected_routes;
 pub(crate) use responses::{backend_cookie, set_endpoint_cookie};

@@ -3,6 +3,7 @@
 pub mod context;
 pub(crate) mod identity;
 pub mod inspector;
+pub mod on_demand;
 pub mod secret;
 pub(crate) mod service;
 

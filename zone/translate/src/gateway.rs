@@ -166,6 +166,7 @@ impl Translator {
             clusters: self.routing.clusters.clusters.clone(),
             endpoints: self.routing.clusters.endpoints.clone(),
             secrets: self.secrets.clone(),
+            on_demand_certificates: self.api.on_demand_certificates(),
             needs_identity: own_ca || all_cas,
             agent_users: self.needs.agent_users.clone(),
             rate_limits: rate_limit::for_gateway(view),

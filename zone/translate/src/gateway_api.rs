@@ -9,6 +9,7 @@ mod clusters;
 pub(crate) mod failover;
 mod http;
 mod listeners;
+mod on_demand;
 mod port;
 mod service;
 mod stream;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
+use torii_gateway_api::{ResolvedCertificate, ResolvedGateway, ResolvedListener};
 use torii_index::{ApiGatewayView, GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, ResourceRef, SecretContent, SecretName};
 use torii_resource::gateway_api;
@@ -30,6 +31,7 @@ use crate::routing::{GatewayListeners, RoutingCache};
 
 use http::{HttpChain, HttpTables};
 use listeners::TranslatedPorts;
+use on_demand::ListenerGroups;
 
 /// Secrets by name.
 type Secrets = BTreeMap<SecretName, Arc<ir::Secret>>;
@@ -69,6 +71,9 @@ impl<'a> ApiInput<'a> {
 /// Incrementally translates one Gateway.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayApiTranslator {
+    groups: ListenerGroups,
+    /// The last result of [`ListenerGroups::chain_listeners`].
+    listeners: Vec<Arc<ResolvedListener>>,
     ports: TranslatedPorts,
     http: HttpTables,
     /// The cluster of each server name of the failover port.
@@ -85,12 +90,16 @@ impl GatewayApiTranslator {
         routing: &mut RoutingCache,
         report: &mut Diagnostics,
     ) -> GatewayListeners {
-        if previous.is_none_or(|previous| listeners::have_changed(previous, input)) {
-            self.ports = TranslatedPorts::new(input);
+        self.groups.update(input, report);
+        let before = std::mem::replace(&mut self.listeners, self.groups.chain_listeners(input));
+        if previous.is_none_or(|previous| listeners::have_settings_changed(previous, input))
+            || listeners::have_changed(&before, &self.listeners)
+        {
+            self.ports = TranslatedPorts::new(input, &self.listeners, &self.groups);
         }
         self.ports.report(report);
         clusters::update(&mut routing.clusters, &mut self.offered, previous, input);
-        let listeners: Vec<_> = input.gateway.listeners.iter().collect();
+        let listeners = &self.listeners;
         let all = self.ports.listeners.iter().flat_map(|port| &port.chains);
         let chains = all.filter_map(|chain| {
             let ir::Traffic::Http { route_table } = &chain.traffic else {
@@ -100,11 +109,13 @@ impl GatewayApiTranslator {
             Some(HttpChain {
                 table: route_table.clone(),
                 chain,
-                listeners: indexes.iter().map(|index| listeners[*index]).collect(),
+                listeners: indexes.iter().map(|index| &*listeners[*index]).collect(),
+                members: self.groups.members(&listeners[*indexes.first()?]),
             })
         });
         let chains: Vec<_> = chains.collect();
-        self.http.update(routing, input.view, &chains, report);
+        self.http
+            .update(routing, input.view, listeners, &chains, report);
 
         let mut secrets = self.ports.secrets.clone();
         secrets.extend(input.gateway.client_certificate.as_deref().map(certificate));
@@ -114,6 +125,11 @@ impl GatewayApiTranslator {
             secrets,
             sends_to_mesh: !routing.clusters.clusters.is_empty(),
         }
+    }
+
+    /// Returns [`ir::Gateway::on_demand_certificates`] as of the last [`Self::update`].
+    pub(crate) fn on_demand_certificates(&self) -> OrdMap<Arc<str>, Arc<ir::Secret>> {
+        self.groups.certificates.clone()
     }
 
     /// Returns the failover port as of the last [`Self::update`], which had this `input`.

@@ -45,7 +45,7 @@ pub struct ClientTrafficPolicy {
     /// Limits and edits of request headers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<ClientHeaders>,
-    /// The TLS versions.
+    /// The TLS versions, and when certificates are loaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<ClientTls>,
 }
@@ -161,7 +161,7 @@ pub enum ForwardedHeaders {
     Set,
 }
 
-/// The TLS versions of a listener.
+/// The TLS settings of a listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientTls {
@@ -171,6 +171,19 @@ pub struct ClientTls {
     /// The highest version. Defaults to `"1.3"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_version: Option<TlsVersion>,
+    /// When proxies load the certificates of a Gateway's ListenerSets: `Eager` (the default) or `OnDemand`,
+    /// which suits thousands of domains, but has neither session resumption nor HTTP/3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_loading: Option<CertificateLoading>,
+}
+
+/// When a proxy loads a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum CertificateLoading {
+    /// With its listener.
+    Eager,
+    /// During the first handshake for its hostname.
+    OnDemand,
 }
 
 /// A version of TLS.
@@ -241,6 +254,19 @@ impl ClientTrafficPolicy {
             .zip(tls.max_version)
             .is_some_and(|(min, max)| min > max);
         checker.reject_if(is_empty, "tls.minVersion", "must not be above maxVersion");
+        if tls.certificate_loading == Some(CertificateLoading::OnDemand) {
+            let mut targets = self.target_refs.iter();
+            checker.reject_if(
+                targets.any(|target| target.kind != "Gateway" || target.section_name.is_some()),
+                "tls.certificateLoading",
+                "OnDemand applies to the ListenerSets of a Gateway: target only Gateways, without sectionName",
+            );
+            checker.reject_if(
+                self.http3.is_some(),
+                "tls.certificateLoading",
+                "OnDemand cannot be combined with http3: remove one of them",
+            );
+        }
         checker.optional("http3", self.http3.as_ref(), |http3, checker| {
             checker.range("advertisedPort", http3.advertised_port, 1, 65_535);
             let has_proxy_protocol = self

@@ -2162,8 +2162,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               tls:
-                description: The TLS versions.
+                description: The TLS versions, and when certificates are loaded.
                 properties:
+                  certificateLoading:
+                    description: "When proxies load the certificates of a Gateway's ListenerSets: `Eager` (the default) or `OnDemand`, which suits thousands of domains, but has neither session resumption nor HTTP/3."
+                    enum:
+                    - Eager
+                    - OnDemand
+                    type: string
                   maxVersion:
                     description: The highest version. Defaults to `"1.3"`.
                     enum:

@@ -61,6 +61,7 @@ impl PolicyReader<'_, '_> {
         };
         Ok(ResolvedClientTraffic {
             settings,
+            loads_on_demand: tls.certificate_loading == Some(spec::CertificateLoading::OnDemand),
             http3: spec.http3.map(|http3| http3.advertised_port),
             client_ca: self.ca("clientCertificate.caRef", certificate.ca_ref.as_ref())?,
             is_certificate_optional: certificate.mode

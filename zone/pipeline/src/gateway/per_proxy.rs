@@ -10,7 +10,7 @@ use torii_ir::{AgentTelemetry, Diagnostic, DiagnosticLocation, Diagnostics};
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{ProxyTranslator, Translation};
 
-use crate::gateway::SharedResources;
+use crate::gateway::{SharedResources, on_demand};
 use crate::patch;
 use crate::sidecar::SidecarRenderer;
 use torii_render::DEFAULT_SYSTEM_CA;
@@ -155,6 +155,7 @@ impl PerProxyRenderer {
             }
         }
         add_agent_cluster(shared, input, &mut snapshot, &mut report);
+        on_demand::connect(shared, &input.telemetry, &mut snapshot, &mut report);
 
         let mut origins = patch::ResourceOrigins::default();
         for patches in gateway.all_patches() {
@@ -244,7 +245,8 @@ impl CachedProxy {
                 .then(|| Arc::new(ProxyIdentity::placeholder()))
         };
         let identity = input.identity.clone().or_else(placeholder);
-        let mut snapshot = render_listeners(gateway, &proxy);
+        let servable = on_demand::servable(shared, &input.telemetry);
+        let mut snapshot = render_listeners(&servable, &proxy);
         if let Some(pipe) = &input.telemetry.traffic_pipe {
             traffic_log::add(&gateway.listeners, pipe, &input.telemetry, &mut snapshot);
             if input.telemetry.counts_handshakes {

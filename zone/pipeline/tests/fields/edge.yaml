@@ -103,6 +103,9 @@ cases:
       - {targetRefs: *on_gateway, headers: {underscores: Drop, maxSize: 2Ki, forwarded: Set}, tls: {minVersion: '1.2', maxVersion: '1.3'}}
   - *ca
   - {type: HTTPRoute, name: b.shop, spec: {parentRefs: [{name: edge}], rules: [{matches: [{path: {value: /b}}], backendRefs: [*api]}]}}
+- - {type: ClientTrafficPolicy, name: a.shop, spec: {targetRefs: *on_gateway, tls: {certificateLoading: OnDemand}}}
+  - {type: Gateway, name: edge.shop, spec: {gatewayClassName: torii, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: http, port: 8080, protocol: HTTP}]}}
+  - {type: ListenerSet, name: a.shop, spec: {parentRef: {name: edge}, listeners: [{name: a, port: 8443, protocol: HTTPS, hostname: a.example, tls: {certificateRefs: [{name: pair}]}}]}}
 - [{type: CompressionPolicy, name: a.shop, spec: {targetRefs: *targets, encodings: [br], minSize: 2Ki, contentTypes: [text/html]}}]
 - - type: CORSPolicy
     name: a.shop

@@ -209,3 +209,70 @@ fn removed_listeners_leave_no_clusters_or_secrets() {
         assert_eq!(zone.last.of_type(type_url).count(), 0, "{type_url}");
     }
 }
+
+/// Returns a ListenerSet whose HTTPS listener uses the Secret of the same name.
+fn domain(name: &str, hostname: &str) -> String {
+    format!(
+        "type: ListenerSet\nname: {name}.ns\nspec: {{parentRef: {{name: edge}}, listeners: [\
+         {{name: https, port: 443, protocol: HTTPS, hostname: '{hostname}', tls: {{certificateRefs: [{{name: {name}}}]}}}}]}}"
+    )
+}
+
+fn client_policy(fields: &str) -> String {
+    format!(
+        "type: ClientTrafficPolicy\nname: domains.ns\nspec: {{targetRefs: [{{kind: Gateway, name: edge}}], {fields}}}"
+    )
+}
+
+/// Returns a zone that loads the certificate of `a.test` on demand, and has the Secret `b`.
+fn on_demand_zone() -> Zone {
+    let mut zone = Zone::new();
+    let documents = [
+        gateway("allowedListeners: {namespaces: {from: Same}}, listeners: [{name: other, port: 80, protocol: HTTP}]"),
+        client_policy("tls: {certificateLoading: OnDemand}"),
+        secret("a", RSA.0, RSA.1),
+        secret("b", RSA.0, RSA.1),
+        domain("a", "a.test"),
+        "type: HTTPRoute\nname: a.ns\nspec: {parentRefs: [{kind: ListenerSet, name: a}], rules: [{backendRefs: [{name: plain, port: 80}]}]}".to_owned(),
+    ];
+    zone.apply(&documents.join("\n---\n"));
+    zone
+}
+
+fn on_demand_names(zone: &Zone) -> Vec<&str> {
+    let certificates = zone.last.of_type(TypeUrl::Certificate);
+    certificates.map(|resource| &*resource.name).collect()
+}
+
+#[test]
+fn on_demand_domains_change_no_listener() {
+    let mut zone = on_demand_zone();
+    for hostname in ["b.test", "renamed.test"] {
+        let changed = zone.apply(&domain("b", hostname));
+        assert_eq!(changed, [TypeUrl::Route, TypeUrl::Certificate]);
+    }
+    assert_eq!(on_demand_names(&zone), ["443/a.test", "443/renamed.test"]);
+    assert_eq!(
+        zone.apply(&secret("b", P256.0, P256.1)),
+        [TypeUrl::Certificate]
+    );
+}
+
+#[test]
+fn on_demand_domains_follow_wildcards_and_policy() {
+    let mut zone = on_demand_zone();
+    let steps = [
+        (domain("b", "*.test"), 0),
+        (domain("b", "*.other"), 1),
+        (domain("b", "b.test"), 2),
+        (
+            client_policy("tls: {certificateLoading: OnDemand}, headers: {forwarded: Set}"),
+            2,
+        ),
+        (client_policy("tls: {certificateLoading: Eager}"), 0),
+    ];
+    for (document, count) in steps {
+        zone.apply(&document);
+        assert_eq!(on_demand_names(&zone).len(), count, "{document}");
+    }
+}

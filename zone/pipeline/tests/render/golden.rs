@@ -79,7 +79,7 @@ fn ir_sections(mut ir: Value, shows: &str) -> Value {
         "endpoints" => &["/gateway/endpoints"],
         "listeners" | "runtimes" => &["/gateway/listeners", "/proxy"],
         "routes" => &["/gateway/routeTables"],
-        "secrets" => &["/gateway/secrets"],
+        "secrets" => &["/gateway/secrets", "/gateway/onDemandCertificates"],
         _ => &[],
     });
     let sections = pointers.chain(&["/gateway/patches"]).filter_map(|pointer| {

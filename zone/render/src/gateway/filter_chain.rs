@@ -27,6 +27,7 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use crate::cluster::STREAM_WINDOW;
 use crate::gateway::{client, request_rules};
 use crate::policy::{access_log, tracing};
+use crate::tls::on_demand;
 use crate::{filters, http, stats, wire};
 
 /// The kind of HTTP clients that connect to a filter chain.
@@ -86,6 +87,11 @@ pub(super) fn http(
     request_rules::apply(&chain.client, context.gateway.http, &mut manager);
     if context.gateway.http.is_transparent {
         manager.stream_flush_timeout = wire::millis(FLUSH_TIMEOUT_MILLIS);
+    }
+    if chain.is_on_demand() {
+        manager
+            .http_filters
+            .insert(0, on_demand::server_name_filter());
     }
     if context.is_quic {
         manager.set_codec_type(CodecType::Http3);

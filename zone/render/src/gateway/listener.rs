@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use torii_ir::name::ANY_HOST;
+use torii_ir::name::{ANY_HOST, CERTIFICATE_CLUSTER};
 use torii_ir::{self as ir, DownstreamTls, Traffic};
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
@@ -74,6 +74,9 @@ fn render_socket(
     for chain in served {
         let tls = tls_socket(chain, &gateway.mesh, is_quic);
         secrets.extend(tls.iter().flat_map(|tls| &tls.secrets).cloned());
+        if chain.is_on_demand() {
+            clusters.push(CERTIFICATE_CLUSTER.into());
+        }
         let logs = &proxy.logs(chain);
         clusters.extend(access_log::clusters(logs));
         let context = ChainContext {
@@ -155,6 +158,7 @@ fn tls_socket(chain: &ir::Chain, mesh: &str, is_quic: bool) -> Option<TlsSocket>
         DownstreamTls::Terminate(certificates) => {
             Some(context::for_chain(chain, certificates, is_quic))
         }
+        DownstreamTls::OnDemand { .. } => Some(context::for_chain(chain, &[], is_quic)),
         DownstreamTls::Mesh => Some(context::cross_mesh(mesh)),
     }
 }

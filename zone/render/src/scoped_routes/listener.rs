@@ -44,11 +44,29 @@ use torii_ir::format;
 
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, PATH_FILTER, SCOPE_KEY_HEADER, scope_key};
+use crate::tls::on_demand;
 use crate::{filters, header, wire};
 
 /// What the fallback filter appends to the scope key header of an upgrade. The key ends at the colon.
 pub(super) const SUPPORTED_UPGRADE: &str = ":upgrade";
 pub(super) const UNSUPPORTED_UPGRADE: &str = ":unsupported";
+
+/// The name that selects a table, as a format operator and as a Lua expression in lowercase.
+#[derive(Clone, Copy)]
+struct KeySource {
+    operator: &'static str,
+    lua: &'static str,
+}
+
+const BY_HOST: KeySource = KeySource {
+    operator: "%REQ(:AUTHORITY)%",
+    lua: "(h:get(':authority') or ''):lower()",
+};
+/// The table of a server name has no other host, so those fall back to the common table and its 421.
+const BY_SERVER_NAME: KeySource = KeySource {
+    operator: "%REQUESTED_SERVER_NAME%",
+    lua: "r:streamInfo():requestedServerName()",
+};
 
 /// Returns the listener with SRDS in place of each of `tables`, or `None` if it must keep them
 /// whole.
@@ -72,10 +90,15 @@ pub(super) fn to_scoped(
         if let Some(RouteSpecifier::Rds(rds)) = &manager.route_specifier
             && let Some(table) = tables.get(rds.route_config_name.as_str())
         {
+            let mut source = BY_HOST;
+            if manager.http_filters.first() == Some(&on_demand::server_name_filter()) {
+                manager.http_filters.remove(0);
+                source = BY_SERVER_NAME;
+            }
             if has_custom_filters(&manager) {
                 return None;
             }
-            use_scoped_routes(&mut manager, table);
+            use_scoped_routes(&mut manager, table, source);
             *config = wire::any(&manager);
         }
     }
@@ -100,10 +123,11 @@ fn has_custom_filters(manager: &HttpConnectionManager) -> bool {
         || upgrades.any(|upgrade| !upgrade.filters.is_empty())
 }
 
-fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
+fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str, source: KeySource) {
     let key_template = format!(
-        "{}%REQ(:AUTHORITY)%",
-        format::escape_value(&scope_key(table, ""))
+        "{}{}",
+        format::escape_value(&scope_key(table, "")),
+        source.operator
     );
     let set_key = HeaderMutation {
         action: Some(MutationAction::Append(header::option(
@@ -142,7 +166,7 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
     }));
     // Envoy decides whether a filter is enabled before the fallback filter finds the route.
     filters::enable_for_all_routes(&mut manager.http_filters);
-    let fallback = fallback_filter(table, &manager.upgrade_configs);
+    let fallback = fallback_filter(table, source, &manager.upgrade_configs);
     // It has no script except for the index of a large host, so a host that grows drains nothing.
     let by_path = filters::enabled_filter(PATH_FILTER, wire::any(&Lua::default()));
     manager.http_filters.splice(..0, [fallback, by_path]);
@@ -153,8 +177,9 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
 /// Changing a header clears the route cache, and reading the route's metadata repeats the lookup, but
 /// only once per request. If the lowercase host has used that lookup in vain, the filter cannot tell
 /// whether the common table has a route, and answers an unsupported upgrade as if it had.
-fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
+fn fallback_filter(table: &str, source: KeySource, upgrades: &[UpgradeConfig]) -> HttpFilter {
     let prefix = scope_key(table, "");
+    let name = source.lua;
     let is_unsupported: String = upgrades
         .iter()
         .filter(|upgrade| upgrade.enabled.is_none_or(|enabled| enabled.value))
@@ -168,7 +193,7 @@ fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
     let script = format!(
         "function envoy_on_request(r) \
          local h, key, prefix = r:headers(), '{SCOPE_KEY_HEADER}', '{prefix}' \
-         local exact = prefix .. (h:get(':authority') or ''):lower() \
+         local exact = prefix .. {name} \
          local retried = h:get(key) ~= exact \
          local upgrade, mark = h:get('upgrade'), '' \
          if upgrade then mark = '{SUPPORTED_UPGRADE}' end \

@@ -327,6 +327,11 @@ fn http_service(service: &ExternalAuthorization, check: &HttpCheck) -> HttpServi
 /// so that requests cannot use up the limits of the configuration's stream.
 pub fn agent_cluster(socket: &str) -> XdsResource {
     const MAX_REQUESTS: u32 = 65_536;
+    socket_cluster(AGENT_CLUSTER, socket, MAX_REQUESTS)
+}
+
+/// Renders a cluster for gRPC calls to a Unix socket.
+pub(crate) fn socket_cluster(name: &str, socket: &str, max_requests: u32) -> XdsResource {
     let pipe = Address {
         address: Some(AddressKind::Pipe(Pipe {
             path: socket.to_owned(),
@@ -351,10 +356,10 @@ pub fn agent_cluster(socket: &str) -> XdsResource {
         ..HttpProtocolOptions::default()
     };
     let cluster = Cluster {
-        name: AGENT_CLUSTER.to_owned(),
+        name: name.to_owned(),
         connect_timeout: wire::millis(1_000),
         load_assignment: Some(ClusterLoadAssignment {
-            cluster_name: AGENT_CLUSTER.to_owned(),
+            cluster_name: name.to_owned(),
             endpoints: vec![LocalityLbEndpoints {
                 lb_endpoints: vec![endpoint],
                 ..LocalityLbEndpoints::default()
@@ -363,8 +368,8 @@ pub fn agent_cluster(socket: &str) -> XdsResource {
         }),
         circuit_breakers: Some(CircuitBreakers {
             thresholds: vec![Thresholds {
-                max_requests: wire::uint32(MAX_REQUESTS),
-                max_pending_requests: wire::uint32(MAX_REQUESTS),
+                max_requests: wire::uint32(max_requests),
+                max_pending_requests: wire::uint32(max_requests),
                 ..Thresholds::default()
             }],
             ..CircuitBreakers::default()
@@ -376,5 +381,5 @@ pub fn agent_cluster(socket: &str) -> XdsResource {
         .into(),
         ..Cluster::default()
     };
-    XdsResource::new(AGENT_CLUSTER, &cluster)
+    XdsResource::new(name, &cluster)
 }

@@ -27,7 +27,7 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::tls::secret;
+use crate::tls::{on_demand, secret};
 use crate::wire::{self, tag};
 
 /// ALPN protocol that mesh clients offer. Servers use it to tell mesh mTLS from other TLS.
@@ -65,6 +65,9 @@ pub(crate) fn for_chain(
         certificates,
         matches!(chain.traffic, ir::Traffic::Http { .. }),
     );
+    if let ir::DownstreamTls::OnDemand { port } = chain.tls {
+        on_demand::select_certificates(port, &mut context);
+    }
     let common = context.common_tls_context.get_or_insert_default();
     if let Some(validation) = &chain.client_validation {
         let verification = if validation.insecure_fallback {

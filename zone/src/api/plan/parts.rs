@@ -94,11 +94,32 @@ impl ChangedParts {
                 ir::DownstreamTls::Terminate(names) => names
                     .iter()
                     .any(|name| stable.secrets.get(name) != candidate.secrets.get(name)),
-                ir::DownstreamTls::Passthrough | ir::DownstreamTls::Mesh => false,
+                ir::DownstreamTls::Passthrough
+                | ir::DownstreamTls::OnDemand { .. }
+                | ir::DownstreamTls::Mesh => false,
             };
             let (port, name) = *key;
             let is_changed = has_new_secret || before.get(key) != after.get(key);
             self.add_host(port, HostEvent::Handshake, name, is_changed);
+            if chain.is_on_demand()
+                && let ir::Traffic::Http { route_table } = &chain.traffic
+            {
+                let tables = versions.map(|gateway| gateway.route_tables.get(route_table));
+                for host in tables
+                    .into_iter()
+                    .flatten()
+                    .flat_map(|table| table.all_hosts())
+                {
+                    let [old, new] =
+                        versions.map(|gateway| gateway.on_demand_certificate(port, &host.domain));
+                    self.add_host(
+                        port,
+                        HostEvent::Handshake,
+                        &host.domain,
+                        is_changed || old != new,
+                    );
+                }
+            }
         }
     }
 

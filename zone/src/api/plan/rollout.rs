@@ -97,6 +97,7 @@ impl AffectedGateway {
         let [old, new] = versions;
         let is_shared = old.http != new.http
             || old.secrets != new.secrets
+            || old.on_demand_certificates != new.on_demand_certificates
             || has_update(&old.clusters, &new.clusters)
             || has_update(&old.endpoints, &new.endpoints)
             || !old.all_patches().eq(new.all_patches());

@@ -155,7 +155,7 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
 }
 
 /// Returns patterns for the stats that Envoy must not create (decision 012).
-fn excluded_stats() -> [Value; 12] {
+fn excluded_stats() -> [Value; 14] {
     // The virtual clusters select the requests to retry. Envoy puts all remaining requests in `other`.
     let virtual_cluster = |name| json!({ "contains": format!(".vcluster.{name}.") });
     [
@@ -164,6 +164,9 @@ fn excluded_stats() -> [Value; 12] {
         // The names of these resources have hostnames, which Envoy does not turn into tags.
         json!({ "safeRegex": { "regex": r"http\.[^.]*\.rds\..*" } }),
         json!({ "prefix": "extension_config_discovery." }),
+        // So do those of on-demand certificates. In the names of all other secrets, `:` becomes `_`.
+        json!({ "safeRegex": { "regex": r"sds\.[^_]+\.(control_plane\.)?[^.]+" } }),
+        json!({ "contains": ".on_demand_secret.ssl.certificate." }),
         // Every cluster would get these at once, and they stay 0: no route has high priority, and
         // Envoy's zone-aware routing needs a local cluster.
         json!({ "contains": ".circuit_breakers.high." }),

@@ -59,6 +59,14 @@ fn select<'a>(
     valid(candidates.min_by_key(|own| (Reverse(own.level), &own.policy.precedence))?)
 }
 
+/// Returns the ClientTrafficPolicy of a listener if it loads certificates on demand.
+pub(crate) fn on_demand_policy(attached: &[AttachedPolicy]) -> Option<&AttachedPolicy> {
+    let (policy, _) = select(attached).filter(|(_, traffic)| traffic.loads_on_demand)?;
+    attached
+        .iter()
+        .find(|candidate| candidate.policy.source == policy.source)
+}
+
 impl PortClients {
     /// `listeners` are the policies of each listener of the port.
     pub(crate) fn new<'a>(
@@ -114,7 +122,7 @@ impl PortClients {
             );
             report_not_applied(other, &cause, xds_name, report);
         }
-        let DownstreamTls::Terminate(_) = chain.tls else {
+        let (DownstreamTls::Terminate(_) | DownstreamTls::OnDemand { .. }) = chain.tls else {
             // The routes of an HTTP listener answer 500 instead.
             if traffic.client_ca.is_some() && !matches!(chain.traffic, ir::Traffic::Http { .. }) {
                 let cause = format!(

@@ -18,6 +18,7 @@ use torii_resource::hostname::covers;
 use torii_resource::targetref::RoutePolicies;
 use torii_resource::wildcard::covering;
 
+use super::on_demand::Members;
 use crate::routing::RoutingCache;
 
 use table::ChainHosts;
@@ -34,6 +35,8 @@ pub(crate) struct HttpChain<'a> {
     pub(crate) chain: &'a ir::Chain,
     /// Not empty.
     pub(crate) listeners: Vec<&'a ResolvedListener>,
+    /// If set, the chain serves these listeners, and `listeners` only stands for them.
+    pub(crate) members: Option<&'a Members>,
 }
 
 /// The inputs of the route tables of one Gateway as of the previous translation.
@@ -66,11 +69,12 @@ struct TableContext<'a> {
 }
 
 impl HttpTables {
-    /// Makes the route tables of `routing` those of `chains`.
+    /// Makes the route tables of `routing` those of `chains`, which were translated from `listeners`.
     pub(crate) fn update(
         &mut self,
         routing: &mut RoutingCache,
         view: &GatewayGroupView,
+        listeners: &[Arc<ResolvedListener>],
         chains: &[HttpChain<'_>],
         report: &mut Diagnostics,
     ) {
@@ -92,11 +96,9 @@ impl HttpTables {
         let outdated = self.route_policies.changed_routes(&api.route_policies);
         self.route_policies = api.route_policies.clone();
         let mut tls_ports: BTreeMap<u32, Vec<&ResolvedListener>> = BTreeMap::new();
-        for listener in api
-            .gateway
-            .listeners
+        for listener in listeners
             .iter()
-            .filter(|own| own.protocol.is_tls())
+            .filter(|listener| listener.protocol.is_tls())
         {
             tls_ports.entry(listener.port).or_default().push(listener);
         }
@@ -112,14 +114,20 @@ impl HttpTables {
                 table: &chain.table,
             };
             let secure = chain.listeners.iter().find(|own| own.protocol.is_tls());
-            let port = secure.and_then(|own| Some((own, tls_ports.get(&own.port)?)));
-            let misdirected = port.map(|(own, port)| port.misdirected_hosts(own));
-            let misdirected = misdirected.unwrap_or_default();
             let mut table = routing.table(&chain.table, view);
             // A chain with one exact hostname has nothing to split.
             table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
             let mut hosts = previous.remove(&chain.table).unwrap_or_default();
-            hosts.update(&mut table, chain, misdirected, &outdated, context);
+            if let Some(members) = chain.members {
+                hosts.update_members(&mut table, chain.chain, members, &outdated, context);
+            } else {
+                let misdirected = secure
+                    .and_then(|listener| {
+                        Some(tls_ports.get(&listener.port)?.misdirected_hosts(listener))
+                    })
+                    .unwrap_or_default();
+                hosts.update(&mut table, chain, misdirected, &outdated, context);
+            }
             hosts.report(report);
             self.chains.insert(chain.table.clone(), hosts);
         }

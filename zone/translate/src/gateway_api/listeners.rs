@@ -12,27 +12,32 @@ use torii_resource::hostname::specificity;
 use torii_resource::wildcard::best_match;
 use torii_status_proto::status::v1::Severity;
 
+use super::on_demand::ListenerGroups;
 use super::port::{is_http, is_udp, port_name};
 use super::{ApiInput, Secrets, certificate, report_tls_options, stream, trust_bundle};
 use crate::edge::{self, client::PortClients};
 use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::tls::listener_mismatch;
 
+/// End of the name of a shared chain's route table. It is no hostname, so a chain that drains never gets
+/// the routes of one that replaces it.
+const ON_DEMAND_TABLE: &str = "on_demand";
+
 /// The listeners of a Gateway and their secrets.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TranslatedPorts {
     pub(super) listeners: Arc<[ir::Listener]>,
     pub(super) secrets: Secrets,
-    /// The route table of each HTTP chain, with its indexes in the Gateway's listeners.
+    /// The route table of each HTTP chain, with the indexes of its listeners.
     pub(super) http_chains: BTreeMap<Arc<str>, Vec<usize>>,
     errors: Vec<Diagnostic>,
     notes: Vec<Diagnostic>,
 }
 
-/// Returns whether anything that [`TranslatedPorts`] depends on has changed. HTTP routes and
-/// endpoints are not among those things.
-pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
-    let is_same = |(before, after): (&ResolvedListener, &ResolvedListener)| {
+/// Returns whether the listeners differ in anything that [`TranslatedPorts`] depends on. HTTP routes
+/// and endpoints are not among those things.
+pub(super) fn have_changed(old: &[Arc<ResolvedListener>], new: &[Arc<ResolvedListener>]) -> bool {
+    let is_same = |before: &ResolvedListener, after: &ResolvedListener| {
         let ResolvedListener {
             source,
             name,
@@ -53,29 +58,38 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
             && *policies == after.policies
             && (is_http(after) || routes.diff(&after.routes).next().is_none())
     };
-    let (old, new) = (&before.gateway.listeners, &after.gateway.listeners);
-    let (old_upstreams, upstreams) = (&before.view.upstreams, &after.view.upstreams);
+    let mut pairs = old.iter().zip(new);
     old.len() != new.len()
-        || !old.iter().zip(new).all(is_same)
-        || !before.api.has_same_policies(after.api)
+        || !pairs.all(|(before, after)| Arc::ptr_eq(before, after) || is_same(before, after))
+}
+
+/// Returns whether any other input of [`TranslatedPorts`] has changed.
+pub(super) fn have_settings_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
+    let (old_upstreams, upstreams) = (&before.view.upstreams, &after.view.upstreams);
+    !before.api.has_same_policies(after.api)
         || old_upstreams.mesh != upstreams.mesh
         || old_upstreams.externals != upstreams.externals
 }
 
 impl TranslatedPorts {
-    pub(super) fn new(input: ApiInput<'_>) -> Self {
+    /// Translates `all`, which are the [chain listeners](ListenerGroups::chain_listeners) of `groups`.
+    pub(super) fn new(
+        input: ApiInput<'_>,
+        all: &[Arc<ResolvedListener>],
+        groups: &ListenerGroups,
+    ) -> Self {
         let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (index, listener) in input.gateway.listeners.iter().enumerate() {
+        for (index, listener) in all.iter().enumerate() {
             let port = by_port.entry((listener.port, is_udp(listener)));
-            port.or_default().push((index, listener));
+            port.or_default().push((index, &**listener));
         }
         let (mut ports, mut report) = (Self::default(), Diagnostics::default());
-        for listener in &input.gateway.listeners {
+        for listener in all {
             report_tls_options(listener.tls_options.as_ref(), &mut report);
         }
         let listeners = by_port
             .values()
-            .filter_map(|port| ports.add_port(input, port, &mut report));
+            .filter_map(|port| ports.add_port(input, port, groups, &mut report));
         ports.listeners = listeners.collect();
         (ports.errors, ports.notes) = report.finish();
         ports
@@ -90,6 +104,7 @@ impl TranslatedPorts {
         &mut self,
         input: ApiInput<'_>,
         listeners: &[(usize, &ResolvedListener)],
+        groups: &ListenerGroups,
         report: &mut Diagnostics,
     ) -> Option<ir::Listener> {
         let (_, first) = listeners.first()?;
@@ -109,7 +124,9 @@ impl TranslatedPorts {
             ListenerProtocol::Https
             | ListenerProtocol::TlsPassthrough
             | ListenerProtocol::TlsTerminate
-            | ListenerProtocol::TlsClosed => self.tls_chains(input, &name, listeners, report),
+            | ListenerProtocol::TlsClosed => {
+                self.tls_chains(input, &name, listeners, groups, report)
+            }
         };
         apply_policies(input, &name, listeners, &mut chains, report);
         if is_udp(first) {
@@ -162,6 +179,7 @@ impl TranslatedPorts {
         input: ApiInput<'_>,
         port: &str,
         listeners: &[(usize, &ResolvedListener)],
+        groups: &ListenerGroups,
         report: &mut Diagnostics,
     ) -> Vec<ir::Chain> {
         let hostnames = listeners.iter().map(|(_, listener)| &*listener.hostname);
@@ -169,15 +187,19 @@ impl TranslatedPorts {
         let mut chains = Vec::new();
         for (index, listener) in listeners {
             let hostname = &*listener.hostname;
-            let (tls, sni_certificates) = self.add_certificates(listener, &hostnames);
-            if let Some(reason) = listener_mismatch(listener) {
-                let location = DiagnosticLocation {
-                    xds_name: port,
-                    resource: &listener.source.resource.key(),
-                };
-                let field = format!("{}.tls.certificateRefs", listener.source.field);
-                report.note_as(Severity::Error, location, field, reason);
+            if groups.members(listener).is_some() {
+                let traffic = self.add_http_chain(port, ON_DEMAND_TABLE, vec![*index]);
+                chains.push(ir::Chain {
+                    tls: DownstreamTls::OnDemand {
+                        port: listener.port,
+                    },
+                    client_validation: self.add_client_ca(listener),
+                    ..chain(listener, hostname, traffic)
+                });
+                continue;
             }
+            let (tls, sni_certificates) = self.add_certificates(listener, &hostnames);
+            report_mismatch(listener, port, report);
             let client_validation = self.add_client_ca(listener);
             let traffic = match listener.protocol {
                 ListenerProtocol::Https if tls == DownstreamTls::Terminate(Vec::new()) => {
@@ -248,6 +270,18 @@ impl TranslatedPorts {
             insecure_fallback: validation.allows_insecure,
             is_optional: false,
         })
+    }
+}
+
+/// Reports a listener whose hostname no certificate matches. `port` is the name of the Envoy listener.
+pub(super) fn report_mismatch(listener: &ResolvedListener, port: &str, report: &mut Diagnostics) {
+    if let Some(reason) = listener_mismatch(listener) {
+        let location = DiagnosticLocation {
+            xds_name: port,
+            resource: &listener.source.resource.key(),
+        };
+        let field = format!("{}.tls.certificateRefs", listener.source.field);
+        report.note_as(Severity::Error, location, field, reason);
     }
 }
 

@@ -113,6 +113,23 @@ impl TableBuilder<'_> {
         changed
     }
 
+    /// Adds or replaces one listener whose hostname has no wildcard. If that changes it, it has no host
+    /// until this is set again.
+    pub(crate) fn set_exact_listener(&mut self, hostname: &Arc<str>, settings: TableListener) {
+        let old = self.table.listeners.get(hostname);
+        if old.is_none_or(|old| old.settings != settings) {
+            self.remove_exact_listener(hostname);
+            let listener = CachedListener::new(settings, self.name);
+            self.table.listeners.insert(hostname.clone(), listener);
+        }
+    }
+
+    /// Removes a listener whose hostname has no wildcard, and its host.
+    pub(crate) fn remove_exact_listener(&mut self, hostname: &str) {
+        self.remove_host(hostname);
+        self.table.listeners.remove(hostname);
+    }
+
     /// Returns the domains of all hosts.
     pub(crate) fn domains(&self) -> impl Iterator<Item = &Arc<str>> {
         let nodes = &self.table.nodes;

@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
+
 use torii_gateway_api::ResolvedListener;
+use torii_index::ListenerPolicies;
 use torii_ir::edge::Challenges;
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::gateway_api::NamespacedName;
@@ -18,6 +21,7 @@ use super::listener::{ListenerRoutes, ListenerSource, address};
 use super::{HttpChain, TableContext, traffic};
 use crate::diagnostics::CachedDiagnostics;
 use crate::edge::ListenerEdge;
+use crate::gateway_api::on_demand::Members;
 use crate::routing::{TableBuilder, TableListener};
 
 /// The hostnames of one filter chain as of the previous translation.
@@ -29,6 +33,15 @@ pub(super) struct ChainHosts {
     misdirected: BTreeMap<Arc<str>, Source>,
     /// The warnings about hosts that no certificate matches, by domain.
     uncertified: CachedDiagnostics<Arc<str>>,
+    shared: Option<Box<SharedChain>>,
+}
+
+/// The inputs of a chain that loads certificates on demand.
+#[derive(Clone, Debug)]
+struct SharedChain {
+    chain: ir::Chain,
+    policies: Arc<ListenerPolicies>,
+    members: Members,
 }
 
 impl ChainHosts {
@@ -64,6 +77,62 @@ impl ChainHosts {
             let mut found = Diagnostics::default();
             self.update_host(table, &domain, context, &mut found);
             self.uncertified.set(domain, found);
+        }
+    }
+
+    /// Like [`Self::update`], for a chain that loads certificates on demand. Each member has one host, and
+    /// only those that changed are read.
+    pub(super) fn update_members(
+        &mut self,
+        table: &mut TableBuilder<'_>,
+        chain: &ir::Chain,
+        members: &Members,
+        outdated: &BTreeSet<NamespacedName>,
+        context: TableContext<'_>,
+    ) {
+        let previous = self.shared.replace(Box::new(SharedChain {
+            chain: chain.clone(),
+            policies: context.policies.clone(),
+            members: members.clone(),
+        }));
+        let mut hostnames: BTreeSet<&Arc<str>> = BTreeSet::new();
+        let mut is_current = false;
+        if let Some(previous) = &previous {
+            is_current = previous.chain == *chain && previous.policies == *context.policies;
+            hostnames.extend(previous.members.diff(members).map(|change| match change {
+                DiffItem::Add(hostname, _)
+                | DiffItem::Remove(hostname, _)
+                | DiffItem::Update {
+                    new: (hostname, _), ..
+                } => hostname,
+            }));
+        }
+        if !is_current || !outdated.is_empty() {
+            hostnames.extend(members.keys());
+        }
+        table.set_misdirected(ir::name::ANY_HOST, chain.source.clone(), None);
+        for hostname in hostnames {
+            let Some(listener) = members.get(hostname) else {
+                self.listeners.remove(hostname);
+                table.remove_exact_listener(hostname);
+                continue;
+            };
+            table.set_exact_listener(hostname, table_listener(listener, chain, context));
+            let routes = self.listeners.entry(hostname.clone()).or_default();
+            routes.policies = context.policies.clone();
+            routes.update(listener, &mut BTreeSet::new());
+            routes.invalidate(outdated, hostname, &mut BTreeSet::new());
+            let source = ListenerSource {
+                hostname,
+                routes: &*routes,
+                context,
+            };
+            table.set_host(
+                hostname,
+                hostname,
+                &source.routes.for_domain(hostname),
+                &source,
+            );
         }
     }
 
