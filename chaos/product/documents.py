@@ -8,6 +8,7 @@ from chaos.product.model import PATHS, PLATFORM, TEAMS, ZONES, failover_sources,
 
 VERSION_LABEL = "example.com/version"
 TCP_PORT, VAULT_PORT = 9000, 8080
+LISTENER_SET_TEAM = "blog"
 MESH_GATEWAY_TAGS = {"kuma.io/service": "edge"}
 GATEWAY_TAGS = {"torii.io/gateway": "platform/edge", "kuma.io/service": "edge_platform_gateway"}
 REGEX_SUFFIXES = {"regex": "(/.*)?", "shadowed-regex": "(/.*)?", "invalid-regex": "(?!/login).*", "rejected-regex": r"(/\p{Garay})?"}
@@ -183,7 +184,10 @@ class Documents:
             return kuma(self.api, name, spec={"targetRef": {"kind": "MeshGateway", "name": "edge", "tags": {"traffic": "web"}}, "to": to})
         # Status sees a backend that hangs for only some requests if the route times out before its clients do.
         rule = {"matches": matches, "filters": filters, "backendRefs": [self.backend(service)], "timeouts": {"request": "15s"}}
-        spec = {"parentRefs": [{"name": "edge", "namespace": PLATFORM}], "hostnames": hostnames, "rules": [rule]}
+        parents = [{"name": "edge", "namespace": PLATFORM}]
+        if "listener-set" in self.options and hostnames == [hostname(LISTENER_SET_TEAM)]:
+            parents.append({"kind": "ListenerSet", "name": LISTENER_SET_TEAM, "namespace": PLATFORM})
+        spec = {"parentRefs": parents, "hostnames": hostnames, "rules": [rule]}
         return self.object(team, GATEWAY_API, self.api, name, spec=spec)
 
     def of_platform(self, config, version):
@@ -202,6 +206,8 @@ class Documents:
         settings = {"headers": {"maxSize": config.max_header_size}} if config.max_header_size else {}
         if config.trusts_cdn:
             settings["clientAddress"] = CDN_SETTINGS
+        if config.loads_on_demand and not self.is_kuma:
+            settings["tls"] = {"certificateLoading": "OnDemand"}
         if settings:
             documents.append(self.policy(PLATFORM, "ClientTrafficPolicy", "edge", "edge", settings))
         if config.global_traffic:
@@ -214,7 +220,16 @@ class Documents:
         if config.denies_stock:
             sources, destinations = ([{"match": {"kuma.io/service": tag}}] for tag in ("nobody", self.service_tag(backends.STOCK)))
             documents.append(kuma("TrafficPermission", "stock", sources=sources, destinations=destinations))
-        return [*documents, with_version(self.gateway(secret_name), version), self.tcp_route()]
+        gateway = with_version(self.gateway(secret_name), version)
+        sets = [self.move_to_listener_set(gateway)] if "listener-set" in self.options else []
+        return [*documents, gateway, *sets, self.tcp_route()]
+
+    def move_to_listener_set(self, gateway):
+        """Takes one team's HTTPS listener out of the Gateway, and returns a ListenerSet that has it."""
+        [listener] = [entry for entry in gateway["spec"]["listeners"] if entry["name"] == f"https-{LISTENER_SET_TEAM}"]
+        gateway["spec"]["listeners"].remove(listener)
+        gateway["spec"]["allowedListeners"] = {"namespaces": {"from": "Same"}}
+        return self.object(PLATFORM, GATEWAY_API, "ListenerSet", LISTENER_SET_TEAM, spec={"parentRef": {"name": "edge"}, "listeners": [listener]})
 
     def patch(self, name):
         if name in PATCH_VALUES:

@@ -29,6 +29,8 @@ OPTIONS = {
     "files": 0.15,
     # Each team has a wildcard listener.
     "wildcards": 0.4,
+    # The blog's HTTPS listener is in a ListenerSet. It excludes `wildcards`.
+    "listener-set": 0.1,
 }
 PARTS = {"east": ["east-zone", "east-gateway", "replica", "global"], "west": ["west-zone", "west-gateway"]}
 MANNERS = "drop|reset|one-way|lose"
@@ -79,6 +81,12 @@ FEATURES = {
     "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki", f"exhaust-limit {any_of(vault.LIMIT_KEYS)}"]),
     "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),
+    "on-demand-certificates": Feature(
+        ["load-certificates eagerly", "replace-certificate valid same-secret|new-secret", "replace-certificate wrong-key|deleted same-secret"],
+        first="load-certificates on-demand",
+        options=("listener-set",),
+        focus={"TEAM": "blog"},
+    ),
     "patches": Feature(["patch none|rejected|rejected", f"patch {any_of(model.BREAKING_PATCHES)}", "protect TEAM checkout api-key|addresses"], first="patch valid", weight=2),
     "roles": Feature(["rename TEAM ROUTE with-policy", "grant-and-withdraw-role TEAM"], weight=2),
     "undo": Feature(["undo"], last="undo"),
@@ -136,7 +144,7 @@ FEATURES = {
 }
 # A cluster has one zone, and only kubectl writes to it.
 CLUSTER_FEATURES = {
-    **{name: FEATURES[name] for name in ("routes", "mistakes", "prune", "rejections", "authentication", "authorization", "limits", "responses", "secrets", "patches", "backends")},
+    **{name: FEATURES[name] for name in ("routes", "mistakes", "prune", "rejections", "authentication", "authorization", "limits", "responses", "secrets", "on-demand-certificates", "patches", "backends")},
     "kills": Feature(["crash-container global|zone|kube|gateway"], weight=3),
     "restarts": Feature(["delete-pod control-plane|gateway"], weight=3),
     "partitions": Feature(["stop-api-server"]),
@@ -210,7 +218,7 @@ def generate(seed, is_cluster=False, episodes=EPISODES):
     # A short token stays, and would change all later episodes.
     parts.sort(key=lambda steps: ("shorten-token", "short-lifetimes") in steps)
     if is_cluster:
-        options = options & {"wildcards"} | {"cluster"}
+        options = options & {"wildcards", "listener-set"} | {"cluster"}
     elif seed % 5 == 0 and "zone-nodes" not in options:
         parts.insert(0, [(step, None) for step in REWIND_EPISODE])
     return History(api, consistent(api, options), *zip(*itertools.chain(*parts)))
@@ -221,6 +229,8 @@ def consistent(api, options):
     if options & {"zone-nodes", "short-lifetimes"}:
         options.add("separate-parts")
     if api != "HTTPRoute":
+        options -= {"wildcards", "listener-set"}
+    if "listener-set" in options:
         options.discard("wildcards")
     return tuple(sorted(options))
 

@@ -106,6 +106,8 @@ class Platform:
     denies_stock: bool = False
     # Whether the client's address is that in the CDN's header.
     trusts_cdn: bool = False
+    # Whether Envoy loads the certificates of ListenerSets during their first handshake.
+    loads_on_demand: bool = False
 
     def mistakes(self):
         found = {"denied-service"} if self.denies_stock else set()

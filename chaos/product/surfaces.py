@@ -86,7 +86,7 @@ class Surfaces:
         for change in self.deployment.rest("/torii/gateway-api/status", send=first_line).echo["changes"]:
             if f"{change['name']}.{change.get('namespace')}" == key[2]:
                 conditions = [own for parent in change["status"]["parents"] for own in parent["conditions"] if own["type"] == "torii.io/Served"]
-                return [own["status"] for own in conditions] == ["True"], json.dumps(conditions)
+                return {own["status"] for own in conditions} == {"True"}, json.dumps(conditions)
         return False, "not listed"
 
     def console_page(self, path, user="global"):

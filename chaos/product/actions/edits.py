@@ -115,6 +115,12 @@ def trust_cdn(session):
 
 
 @action()
+def load_certificates(session, manner):
+    """Makes a Gateway load its ListenerSet's certificate `on-demand` or `eagerly`."""
+    session.edit(PLATFORM).loads_on_demand = manner == "on-demand"
+
+
+@action()
 def enable(session, setting):
     """Enables `health` endpoints, or also `failover`."""
     require(setting == "health" or len(session.deployment.zones) > 1)
