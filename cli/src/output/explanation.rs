@@ -21,6 +21,9 @@ const LABEL_WIDTH: usize = 15;
 /// Maximum number of endpoints listed per backend.
 const MAX_ENDPOINTS: usize = 10;
 
+/// Maximum number of listeners, filter chains or hosts listed as not selected.
+const MAX_ALTERNATIVES: usize = 20;
+
 /// Shown for a value that a newer control plane returned.
 const UNKNOWN_VALUE: &str = "unknown to this version of the CLI";
 
@@ -217,8 +220,12 @@ impl ExplanationWriter {
             let listed = step
                 .others
                 .iter()
+                .take(MAX_ALTERNATIVES)
                 .map(|Choice { name, reason }| format!("{kind} {name}: {reason}"));
-            listed.collect::<Vec<_>>()
+            let omitted = step.others.len().saturating_sub(MAX_ALTERNATIVES);
+            let note =
+                (omitted > 0).then(|| format!("and {omitted} more; `-o yaml` lists each {kind}"));
+            listed.chain(note).collect::<Vec<_>>()
         };
         let mut lines = describe("listener", &explanation.listener);
         lines.extend(describe("filter chain", &explanation.filter_chain));

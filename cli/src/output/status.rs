@@ -1,5 +1,6 @@
 //! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use torii_api_types::gateway_api::GatewayInZone;
@@ -14,6 +15,8 @@ use super::table::TextTable;
 use super::terminal::TextStyle;
 
 const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Warning));
+/// Maximum number of hostnames, and of problems. More would push the other tables off the screen.
+const MAX_LISTED: usize = 100;
 
 /// Renders the nodes, zones and proxies, followed by any problems.
 pub(crate) fn render(status: &Status, color: bool) -> String {
@@ -238,7 +241,13 @@ fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
     let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
     let header = Vec::from_iter(["HOSTNAME"].into_iter().chain(zones.iter().copied()));
     let mut table = TextTable::new(&header, color);
-    for row in entries.chunk_by(|left, right| left.hostname == right.hostname) {
+    let mut rows: Vec<_> = entries
+        .chunk_by(|left, right| left.hostname == right.hostname)
+        .collect();
+    let note = keep_worst(&mut rows, "hostnames", |row| {
+        row.iter().map(|entry| entry.state).max()
+    });
+    for row in rows {
         let cells = zones.iter().map(|zone| {
             let entry = row.iter().find(|entry| entry.zone == *zone);
             let style = entry.map(|entry| match entry.state {
@@ -255,7 +264,18 @@ fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
         let cells = cells.iter().map(|(text, style)| (text.as_str(), *style));
         table.row([(&*row[0].hostname, None)].into_iter().chain(cells));
     }
-    table.render_unless_empty()
+    table.render_unless_empty() + &note
+}
+
+/// Shortens a long list to the items with the highest `severity`, and then returns a line that says so.
+fn keep_worst<T, S: Ord>(items: &mut Vec<T>, noun: &str, severity: impl Fn(&T) -> S) -> String {
+    let total = items.len();
+    if total <= MAX_LISTED {
+        return String::new();
+    }
+    items.sort_by_key(|item| Reverse(severity(item)));
+    items.truncate(MAX_LISTED);
+    format!("{MAX_LISTED} of {total} {noun} are shown, the worst first; `-o yaml` lists all\n")
 }
 
 fn proxy_type(proxy_type: ReportedProxyType) -> &'static str {
@@ -287,11 +307,12 @@ pub(crate) fn proxy_state(state: ProxyState) -> (&'static str, Option<TextStyle>
 }
 
 fn render_issues(status: &Status, color: bool) -> String {
-    let lines = status
-        .problems
-        .iter()
+    let mut problems: Vec<_> = status.problems.iter().collect();
+    let note = keep_worst(&mut problems, "problems", |problem| problem.is_error());
+    let lines = problems
+        .into_iter()
         .map(|problem| issue::line(problem, color) + "\n");
-    lines.collect()
+    lines.chain([note]).collect()
 }
 
 #[cfg(test)]

@@ -123,6 +123,36 @@ fn renders_every_kind_of_problem() {
 }
 
 #[test]
+fn long_lists_keep_their_worst_entries() {
+    let mut status = Status::default();
+    for index in 0..1000 {
+        status.hostnames.push(HostnameInZone {
+            hostname: format!("d{index:03}.example"),
+            zone: "east".to_owned(),
+            state: HostnameState::Healthy,
+            ..HostnameInZone::default()
+        });
+        status.problems.push(ReportedProblem {
+            severity: Severity::Warning,
+            reason: format!("problem {index}"),
+            ..ReportedProblem::default()
+        });
+    }
+    status.hostnames[999].state = HostnameState::Unhealthy;
+    status.problems[999].severity = Severity::Error;
+    let text = render(&status, false);
+    assert!(text.lines().count() < 3 * MAX_LISTED, "{text}");
+    for part in [
+        "d999.example",
+        "problem 999",
+        "100 of 1000 hostnames",
+        "100 of 1000 problems",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
 fn empty_sections_are_omitted() {
     let text = render(
         &Status {
