@@ -142,6 +142,8 @@ fn hostnames(request: &PageRequest, status: &Status) -> Markup {
     let entries = &status.hostnames;
     let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
     let mut rows = Vec::from_iter(entries.chunk_by(|left, right| left.hostname == right.hostname));
+    let search = request.parameter("q");
+    rows.retain(|row| row[0].hostname.contains(&search));
     rows.sort_by_key(|row| Reverse(row.iter().map(|entry| entry.state).max()));
     let (shown, pager) = paged(request, "hostnames", GRID_HOSTNAMES, &rows);
     let table = html! {
@@ -173,8 +175,11 @@ fn hostnames(request: &PageRequest, status: &Status) -> Markup {
         }
         (pager)
     };
-    let aside = html! { span.muted { (count(rows.len(), "hostname", "hostnames")) } };
-    html! { @if !rows.is_empty() { (card("Hostnames by zone", &aside, &table)) } }
+    let aside = html! {
+        span.muted { (count(rows.len(), "hostname", "hostnames")) }
+        (widgets::search(request, "Search hostnames", &[]))
+    };
+    html! { @if !entries.is_empty() { (card("Hostnames by zone", &aside, &table)) } }
 }
 
 fn members(status: &Status) -> Markup {
