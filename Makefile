@@ -59,6 +59,8 @@ make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary nam
   rollout        the times and rates of the health gate, the instructions that samples add to a request, a plan among 5,000
                  routes, and a catalog of bad and good changes (needs root; BIN_DIR=directory; CASE=regex runs only those changes)
   first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
+  domains        10,000 HTTPS domains against Caddy and Traefik, and the growth of each process's CPU time (needs root and
+                 micromamba; BIN_DIR=directory; ARGS='--parts race --size 2000 --rounds 1' runs a piece)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone, and a change to 1,000 zones (OLD is optional; TORII_BENCH_ZONES=n)
@@ -192,6 +194,9 @@ bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) $(if $(CASE),,mkdir -p tar
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_catalog.py target/bench/rollout.json '$(CASE)'
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/first_run.py target/bench/first-run.json
+bench-domains: OLD ?= 757e7d24
+bench-domains = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/domains.py target/bench/domains.json $(ARGS)
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)

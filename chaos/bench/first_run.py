@@ -15,10 +15,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from chaos.harness.files import REPO_ROOT, write_results
+from chaos.bench.processes import PEERS_DIR, anonymous_mib
+from chaos.harness.files import write_results
 from chaos.harness.wait import wait_until
 
-TOOLS = REPO_ROOT / "target/tools/first-run"
 HOST, ROUNDS, IDLE_SECONDS = "shop.example.com", 5, 3
 
 CONFIGURATION = {
@@ -85,21 +85,15 @@ def first_response(process):
         sys.exit(f"{process.args} did not respond:\n{Path('log').read_text()}")
 
 
-def anonymous_kib(pid):
-    children = [child for file in Path(f"/proc/{pid}/task").glob("*/children") for child in file.read_text().split()]
-    own = next(line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("RssAnon"))
-    return int(own.split()[1]) + sum(map(anonymous_kib, children))
-
-
 def measure(command):
-    """Returns the seconds to the first response, and the memory in MiB."""
+    """Returns the seconds to the first response, and the memory of each process in MiB."""
     with tempfile.TemporaryDirectory() as home, open("log", "w") as log:
         started = time.monotonic()
         process = subprocess.Popen(command, stdout=log, stderr=log, env={**os.environ, "HOME": home})
         first_response(process)
         seconds = time.monotonic() - started
         time.sleep(IDLE_SECONDS)
-        memory = anonymous_kib(process.pid) / 1024
+        memory = anonymous_mib(process.pid)
         process.terminate()
         process.wait()
         return seconds, memory
@@ -116,8 +110,8 @@ def main(torii, output):
             Path(name).write_text(text)
     subprocess.Popen([torii, "demo-app", "--address", "127.0.0.1:3000"], stderr=subprocess.DEVNULL)
     commands = {
-        "caddy": [TOOLS / "bin/caddy", "run"],
-        "traefik": [TOOLS / "bin/traefik", "--configFile=traefik.yaml"],
+        "caddy": [PEERS_DIR / "caddy", "run"],
+        "traefik": [PEERS_DIR / "traefik", "--configFile=traefik.yaml"],
         "torii": [torii, "run", "--from", HOST, "--to", "localhost:3000", "--cert", "shop.crt", "--key", "shop.key"],
         "torii -f": [torii, "run", "-f", "torii"],
     }
@@ -126,7 +120,8 @@ def main(torii, output):
     products = {
         name: {
             "first_response_seconds": round(statistics.median(own[name][0] for own in rounds), 3),
-            "idle_memory_mib": round(statistics.median(own[name][1] for own in rounds), 1),
+            "idle_memory_mib": round(statistics.median(own[name][1].total() for own in rounds), 1),
+            "last_round_memory_mib": {role: round(mib, 1) for role, mib in rounds[-1][name][1].items()},
             "config_lines": len(texts[name].splitlines()),
         }
         for name in commands

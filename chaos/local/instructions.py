@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-from pathlib import Path
 
 from chaos.local.deployment import DIR
 
@@ -11,19 +10,28 @@ REQUESTS = 300
 VGDB_PREFIX = f"--vgdb-prefix={DIR}/vgdb"
 
 
-def start_counted_proxy(deployment, kind, zone, address):
-    envoy = Path(os.environ["TORII_ENVOY"])
-    # The program from PyPI is a Python script that starts the real one.
-    envoy = next(envoy.parents[1].glob("lib/*/site-packages/envoy/**/envoy"), envoy)
+def counted_envoy():
+    """Returns a program that runs Envoy under Callgrind."""
+    envoy = os.environ["TORII_ENVOY"]
     options = f"--tool=callgrind --instr-atstart=no --separate-threads=yes --callgrind-out-file={DIR}/callgrind {VGDB_PREFIX}"
     script = f'#!/bin/sh\n[ "$1" != --version ] || exec {envoy} "$@"\necho $$ >{DIR}/envoy.pid\nexec valgrind {options} {envoy} "$@"\n'
-    wrapper = deployment.write("valgrind-envoy", script)
+    wrapper = DIR / "valgrind-envoy"
+    wrapper.write_text(script)
     wrapper.chmod(0o700)
-    deployment.add_proxy(kind, zone, address, "--envoy", wrapper)
+    return wrapper
+
+
+def start_counted_proxy(deployment, kind, zone, address):
+    deployment.add_proxy(kind, zone, address, "--envoy", counted_envoy())
 
 
 def instructions_per_request(connection, headers=None):
-    """Measures requests for `/` on a connection to the proxy that `start_counted_proxy` started last."""
+    """Measures requests for `/` on a connection to the counted Envoy that started last."""
+    return instructions_per_call(lambda: connection.send("/", headers).status == 200)
+
+
+def instructions_per_call(succeeds):
+    """Measures what a call of `succeeds` costs the counted Envoy that started last."""
 
     def control(*command):
         subprocess.run(["vgdb", VGDB_PREFIX, f"--pid={(DIR / 'envoy.pid').read_text().strip()}", *command], check=True, capture_output=True)
@@ -31,7 +39,7 @@ def instructions_per_request(connection, headers=None):
     control("instrumentation", "on")
     for count in (50, REQUESTS):
         control("zero")
-        assert all(connection.send("/", headers).status == 200 for _ in range(count))
+        assert all(succeeds() for _ in range(count))
     for old in DIR.glob("callgrind*"):
         old.unlink()
     control("dump")
