@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use torii_api_types::rollout::RolloutStatus;
 use torii_api_types::status::{
-    ProblemCode, PropagationStatus, ProxyState, ReportedProblem, WaitRequest,
+    ProblemCode, PropagationStatus, ProxyState, ReportedProblem, WaitRequest, ZoneKind,
 };
 use torii_client::{BatchResponse, RestClient};
 use torii_resource::ResourceKey;
@@ -260,7 +260,15 @@ impl WaitResult {
             return Err(Failure::NotServed);
         }
         if print_success {
-            print(&success_message(status.revision, &status.served_by))?;
+            let has_kuma_zone = status.zones.iter().any(|zone| zone.kind == ZoneKind::Kuma);
+            if has_kuma_zone && status.served_by.is_empty() {
+                print(&format!(
+                    "revision {} is stored in every connected zone that receives it\n",
+                    status.revision
+                ))?;
+            } else {
+                print(&success_message(status.revision, &status.served_by))?;
+            }
         }
         Ok(Exit::Success)
     }

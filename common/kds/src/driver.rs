@@ -184,6 +184,7 @@ where
 {
     let mut timers = Timers::default();
     let mut is_synced = false;
+    let mut answered: Option<crate::Checkpoint> = None;
     let mut next_digest = digest_deadline(&sender);
     loop {
         let event = tokio::select! {
@@ -223,6 +224,12 @@ where
         if !is_synced && sender.is_synced() {
             is_synced = true;
             notify(sender::SenderAction::Synced);
+        }
+        if let Some(checkpoint) = sender.answered_checkpoint()
+            && answered.as_ref() != Some(checkpoint)
+        {
+            answered = Some(checkpoint.clone());
+            notify(sender::SenderAction::Answered(checkpoint.clone()));
         }
         timers.update(&sender);
     }

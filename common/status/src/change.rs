@@ -16,6 +16,8 @@ use crate::evaluate::{Evaluation, Finding, sync_errors};
 use crate::evidence::{CONNECT_WAIT_MS, report_error};
 use crate::{Evidence, ResourceScope};
 
+mod kuma;
+
 /// Maximum number of older errors that are repeated as warnings.
 const MAX_OLDER_ERRORS: usize = 10;
 
@@ -178,7 +180,10 @@ impl Change {
                 .resources
                 .iter()
                 .all(|(_, write)| *write == WriteKind::Deleted);
-        let needs_proxy = !only_deletes && !self.replaces_ca();
+        let reaches_kuma = zones
+            .iter()
+            .any(|zone| self.reaches_kuma_zone(&verdict, zone));
+        let needs_proxy = !only_deletes && !self.replaces_ca() && !reaches_kuma;
         if reporting().next().is_none() && needs_proxy && !verdict.findings.iter().any(blocks) {
             let reason = format!("no proxy serves revision {}", self.revision);
             verdict.add(ReportedProblem::error(ProblemCode::NoProxies, reason));
@@ -504,6 +509,8 @@ impl Change {
             || self.replaces_ca() && verdict.zones.contains(zone.name.as_str())
         {
             verdict.add(unavailable(cause));
+        } else if self.reaches_kuma_zone(verdict, zone) {
+            self.add_kuma_zone(verdict, evidence.epoch, zone);
         } else {
             verdict.warn(error(
                 ProblemCode::ZoneUnavailable,

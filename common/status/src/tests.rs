@@ -171,7 +171,6 @@ fn disconnected_west(seconds_ago: u64) -> ReportedZone {
 fn kuma_west() -> ReportedZone {
     ReportedZone {
         kind: ZoneKind::Kuma,
-        revision: 0,
         ..zone("west", Vec::new())
     }
 }

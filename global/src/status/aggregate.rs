@@ -11,6 +11,7 @@ use torii_api_types::gateway_api::ReportedObjects;
 use torii_api_types::status as document;
 use torii_api_types::status::{ProblemCode, ZoneKind, wire_name};
 use torii_auth::Validity;
+use torii_kds::Checkpoint;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_resource::ResourceKey;
 use torii_status_proto::status::v1::{
@@ -128,6 +129,10 @@ impl StatusAggregate {
             local.report_errors.clear();
         } else {
             local.state.kuma_proxies.clear();
+            if local.state.kind == ZoneKind::Kuma.as_str() {
+                // The revision is that of the zone's predecessor.
+                local.state.report = None;
+            }
         }
         local.connection_number = connection.number;
         connection.kind.as_str().clone_into(&mut local.state.kind);
@@ -258,6 +263,16 @@ impl StatusAggregate {
             None => {}
         }
         state.report = Some(merge_reports(state.report.take(), apply_report));
+    }
+
+    /// Records the checkpoint up to which a Kuma zone has replied to all changes.
+    pub(crate) fn record_kuma_progress(&mut self, zone: &str, checkpoint: &Checkpoint) {
+        let state = &mut self.zone_mut(zone).state;
+        if state.kind == ZoneKind::Kuma.as_str() {
+            let report = state.report.get_or_insert_default();
+            report.epoch = checkpoint.epoch;
+            report.revision = checkpoint.revision.0;
+        }
     }
 
     /// Replaces the proxies that a Kuma zone reports as insights.

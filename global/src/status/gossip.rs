@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 use torii_api::{Problem, admin::expiry};
 use torii_api_types::status as document;
 use torii_cluster::dial::Dialer;
+use torii_kds::Checkpoint;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_resource::kinds::{Zone, ZoneDrain};
 use torii_resource::{Kind as _, ResourceKey};
@@ -138,6 +139,14 @@ impl SharedStatus {
     /// Records that a zone accepted the last response for a type.
     pub(crate) fn record_ack(&self, zone: &str, type_name: &str) {
         self.update_local(|aggregate| aggregate.record_ack(zone, type_name));
+    }
+
+    /// Records the checkpoint up to which a Kuma zone has replied to all changes.
+    pub(crate) fn record_kuma_progress(&self, zone: &str, checkpoint: &Checkpoint) {
+        self.update_local(|aggregate| {
+            aggregate.record_kuma_progress(zone, checkpoint);
+            true
+        });
     }
 
     /// Applies a status report from a zone.

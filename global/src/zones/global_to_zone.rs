@@ -295,6 +295,9 @@ impl ActionObserver<'_> {
         match action {
             SenderAction::Send(_) => {}
             SenderAction::Synced => self.slot.release(),
+            SenderAction::Answered(checkpoint) => {
+                zones.shared.record_kuma_progress(zone, &checkpoint)
+            }
             SenderAction::Acknowledged {
                 type_name,
                 checkpoint,

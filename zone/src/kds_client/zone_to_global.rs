@@ -113,9 +113,10 @@ impl AckTracker {
                 self.retries.remove(&type_name);
                 Some((type_name, None))
             }
-            SenderAction::Send(_) | SenderAction::Acknowledged { .. } | SenderAction::Synced => {
-                None
-            }
+            SenderAction::Send(_)
+            | SenderAction::Acknowledged { .. }
+            | SenderAction::Synced
+            | SenderAction::Answered(_) => None,
         }
     }
 }

@@ -137,7 +137,7 @@ async fn check_write_that_differs_in_kuma(site: &KumaSite) {
     let reason = "means something else in the mesh.s Kuma zones";
     site.fails("torii apply -f spiffe.yaml --wait", 3, reason)
         .await;
-    site.runner.run("torii delete -f spiffe.yaml").await;
+    site.runner.run("torii delete -f spiffe.yaml --wait").await;
 }
 
 /// Checks what `take-over --check` refuses, and that a second control plane for east is rejected.

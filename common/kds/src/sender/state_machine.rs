@@ -156,6 +156,19 @@ impl Sender {
         states.clone().any(TypeState::has_ack_or_nack) && !states.any(TypeState::is_syncing)
     }
 
+    /// Returns the newest checkpoint if a foreign peer, which reports no progress, has replied to all
+    /// changes. A rejection counts, so that one bad resource does not hide the progress of other types.
+    pub fn answered_checkpoint(&self) -> Option<&Checkpoint> {
+        if !self.config.torii
+            && self.is_synced()
+            && self.type_states.values().all(TypeState::is_answered)
+        {
+            self.newest_checkpoint.as_ref()
+        } else {
+            None
+        }
+    }
+
     /// Returns the type and nonce of each unacknowledged response.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (&str, &str)> {
         let progress = self.pending_nonce(&KindName::new(PROGRESS));

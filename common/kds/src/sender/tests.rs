@@ -1,6 +1,7 @@
 //! Tests the sender state machine against scripted peers (kds §11.3 S1-S4; rules in
 //! kds §1.6, §4.10, §10.2).
 
+mod answers;
 mod offers;
 mod sharing;
 mod sizes;
@@ -118,6 +119,7 @@ fn describe(action: &SenderAction) -> String {
             format!("{} too large: {}", large.type_name, large.resources)
         }
         SenderAction::Synced => "synced".to_owned(),
+        SenderAction::Answered(checkpoint) => format!("answered {}", checkpoint.revision),
     }
 }
 

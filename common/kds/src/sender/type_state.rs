@@ -104,6 +104,12 @@ impl TypeState {
         !self.has_ack_or_nack() && (is_due || self.pending.is_some())
     }
 
+    /// Returns whether the peer has replied to everything that can be sent.
+    pub(super) fn is_answered(&self) -> bool {
+        let is_due = self.response_due || !self.dirty.is_empty();
+        self.pending.is_none() && (!is_due || self.reported_size.is_some())
+    }
+
     /// Returns `false` if [`Self::next_with_digests`] would neither respond nor change anything.
     pub(super) fn may_respond(&self) -> bool {
         let has_changes = !self.dirty.is_empty() || self.oldest_unsent.is_some();

@@ -254,7 +254,6 @@ fn route_without_reporting_gateway_fails_and_may_recover() {
         for zones in [
             vec![only_sidecar()],
             vec![only_sidecar(), empty_west.clone()],
-            vec![kuma_west()],
             Vec::new(),
         ] {
             let status = Reports::new(zones).wait_for(route);
@@ -383,7 +382,7 @@ fn revision_without_resources_needs_every_proxy_of_connected_zones() {
             false,
         ),
         (vec![zone("east", Vec::new())], false),
-        (vec![kuma_west()], false),
+        (vec![kuma_west()], true),
         (Vec::new(), false),
     ] {
         let status = Reports::new(zones).judge(&Change::new(REVISION, Vec::new(), None, false));
@@ -404,6 +403,36 @@ fn route_that_turns_off_another_fails_unless_written_with_gateway() {
     ] {
         let status = after.judge(&Reports::new([east()]).write(&written));
         assert_eq!(status.done, done, "{status:?}");
+    }
+}
+
+#[test]
+fn change_for_only_kuma_zones_is_done_once_they_accept_it() {
+    let rejecting = |kind: &str| ReportedZone {
+        problems: vec![error(
+            ProblemCode::SyncRejected,
+            &ResourceKey::new(kind, "", ""),
+        )],
+        ..kuma_west()
+    };
+    let behind = ReportedZone {
+        revision: 41,
+        ..kuma_west()
+    };
+    for (west, done, settled) in [
+        (kuma_west(), true, true),
+        (behind, false, false),
+        (rejecting("MeshTimeout"), false, true),
+        (rejecting("MeshRetry"), true, true),
+    ] {
+        let reports = Reports::new([west]);
+        let status = reports.judge(&reports.write(&[(&parse(TIMEOUT), Changed)]));
+        assert_eq!((status.done, status.settled), (done, settled), "{status:?}");
+    }
+    let reports = Reports::new([kuma_west()]);
+    for route in &routes() {
+        let is_kuma_kind = reports.scope(route).object.is_none();
+        assert_eq!(reports.wait_for(route).done, is_kuma_kind, "{}", route.key);
     }
 }
 
