@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_api_types::status::{ProblemCode, ReportedZone};
+use torii_api_types::status::{ProblemCode, ReportedZone, ZoneKind};
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
 use torii_resource::zone_scope::ZoneSelection;
@@ -10,7 +10,8 @@ use torii_resource::{ResourceKey, labels};
 use torii_store::View;
 
 /// Removes the reports about a global policy whose reference matches in another zone. Most Gateways
-/// and Services exist in only some of the zones that receive the policy.
+/// and Services exist in only some of the zones that receive the policy. A Kuma zone reports no
+/// references, so the top-level target may be one of its proxies.
 pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) {
     let mut reports: BTreeMap<(Option<ResourceKey>, String), usize> = BTreeMap::new();
     let problems = zones.iter().flat_map(|zone| &zone.problems);
@@ -29,7 +30,10 @@ pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) 
                 selection.contains(&zone.name)
                     && patch.is_none_or(|key| zone.policy_effects.contains_key(key))
             });
-            receivers.filter(|zone| zone.reports_proxies()).count() > *count
+            receivers
+                .filter(|zone| may_have_target(zone, field))
+                .count()
+                > *count
         })
     });
     for zone in zones.iter_mut().filter(|_| !reports.is_empty()) {
@@ -38,6 +42,11 @@ pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) 
                 || !reports.contains_key(&(problem.resource.clone(), problem.field.clone()))
         });
     }
+}
+
+/// Returns whether a zone that does not report the reference in `field` may have its target.
+fn may_have_target(zone: &ReportedZone, field: &str) -> bool {
+    zone.reports_proxies() || zone.kind == ZoneKind::Kuma && field == "spec.targetRef"
 }
 
 /// Returns the zones that receive a policy, if it was written at the global control plane.

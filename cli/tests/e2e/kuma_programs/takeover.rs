@@ -248,6 +248,8 @@ async fn migrate(site: &mut KumaSite) {
     check_write_that_differs_in_kuma(site).await;
     commands += Box::pin(take_over(site, "east", true)).await;
     check_updates(site, "on-torii").await;
+    // The permission `orders` selects only a proxy of the Kuma zone.
+    site.runner.run("torii status > status.txt && ! grep 'default/orders.*spec.targetRef.*matches nothing' status.txt").await;
     site.fails("torii migrate status --check", 3, "Next: export zone west")
         .await;
 
