@@ -60,7 +60,7 @@ pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
                 .changes
                 .extend(review_mtls(&key, &mesh, &backends.collect()));
             if mesh_ca::enabled_backend(&mesh).is_some() && !resources.contains_key(PERMISSION) {
-                review.changes.push(review_permissions(view, &key));
+                review.unknown.push(review_permissions(view, &key));
             }
             review.changes.extend(review_gateways(view, name, &proxies));
         } else {
@@ -139,8 +139,9 @@ fn review_mtls(
     Some(change(effect, key, &reason))
 }
 
-/// Describes a mesh with mTLS for which this control plane has no MeshTrafficPermission.
-fn review_permissions(view: &View, mesh: &ResourceKey) -> AdoptionChange {
+/// Describes a mesh with mTLS for which this control plane has no MeshTrafficPermission. Only a
+/// comparison with the previous control plane shows whether that is a loss.
+fn review_permissions(view: &View, mesh: &ResourceKey) -> String {
     let has_wildcard = |selectors: &[Selector]| {
         selectors
             .iter()
@@ -151,12 +152,11 @@ fn review_permissions(view: &View, mesh: &ResourceKey) -> AdoptionChange {
         let spec = permission.decode::<TrafficPermission>();
         spec.is_ok_and(|spec| has_wildcard(&spec.sources) && has_wildcard(&spec.destinations))
     });
-    let lost = "it has no MeshTrafficPermission here, so the zone deletes any that came from its previous control plane, including Deny rules";
-    let reason = match allow_all {
-        Some(permission) => format!("{lost}. {} allows all clients", permission.key),
-        None => lost.to_owned(),
-    };
-    change(AdoptionEffect::Weakened, mesh, &reason)
+    let lost = "has no MeshTrafficPermission here, so the zone deletes any that came from its previous control plane, including Deny rules";
+    match allow_all {
+        Some(permission) => format!("{mesh} {lost}. {} allows all clients.", permission.key),
+        None => format!("{mesh} {lost}."),
+    }
 }
 
 /// Finds the builtin gateways that would have no listeners or no routes.

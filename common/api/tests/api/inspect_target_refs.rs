@@ -148,13 +148,9 @@ async fn review_shrinks_as_resources_are_imported() {
         ),
         (
             &mtls("new"),
-            &[
-                "ca is replaced by new",
-                "Deny rules",
-                "closes all its ports",
-            ],
+            &["ca is replaced by new", "closes all its ports"],
         ),
-        (&mtls("ca"), &["Deny rules", "closes all its ports"]),
+        (&mtls("ca"), &["closes all its ports"]),
         (
             "{type: MeshTrafficPermission, mesh: shop, name: deny, spec: {from: [{targetRef: {kind: Mesh}, default: {action: Deny}}]}}",
             &["closes all its ports"],
@@ -170,7 +166,12 @@ async fn review_shrinks_as_resources_are_imported() {
     ];
     for (resource, expected) in steps {
         store(&fixture, resource).await;
-        let changes = review(&fixture.api.store.view(), &zone).changes;
+        let adoption = review(&fixture.api.store.view(), &zone);
+        assert_eq!(
+            adoption.unknown[0].contains("no MeshTrafficPermission"),
+            resource.contains("mtls")
+        );
+        let changes = adoption.changes;
         assert_eq!(changes.len(), expected.len(), "{resource}: {changes:#?}");
         for (change, expected) in changes.iter().zip(expected) {
             assert!(change.reason.contains(expected), "{resource}: {change:?}");
