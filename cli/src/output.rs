@@ -11,8 +11,6 @@ pub(crate) mod progress;
 pub(crate) mod resource_status;
 pub(crate) mod rollout;
 pub(crate) mod status;
-pub(crate) mod table;
-pub(crate) mod terminal;
 pub(crate) mod traffic;
 pub(crate) mod wrap;
 
@@ -21,4 +19,4 @@ pub(crate) use data::{
 };
 pub(crate) use format::{DataFormat, TextFormat};
 pub(crate) use terminal::Terminal;
-pub(crate) use torii_client::sanitize;
+pub(crate) use torii_client::{sanitize, table, terminal};

@@ -25,6 +25,8 @@ mod rest;
 mod retry;
 mod rollouts;
 pub mod sanitize;
+pub mod table;
+pub mod terminal;
 mod tokens;
 mod traffic;
 mod transport;

@@ -7,18 +7,18 @@ use super::sanitize;
 
 /// Whether to use color and animation on each output stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Terminal {
+pub struct Terminal {
     /// Use color on standard output.
-    pub(crate) color_stdout: bool,
+    pub color_stdout: bool,
     /// Use color on standard error.
-    pub(crate) color_stderr: bool,
+    pub color_stderr: bool,
     /// Show a spinner on standard error.
-    pub(crate) progress: bool,
+    pub progress: bool,
 }
 
 impl Terminal {
     /// Detects the settings for this process.
-    pub(crate) fn detect() -> Self {
+    pub fn detect() -> Self {
         Self::decide(
             io::stdout().is_terminal(),
             io::stderr().is_terminal(),
@@ -39,7 +39,7 @@ impl Terminal {
 
 /// Semantic text colors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TextStyle {
+pub enum TextStyle {
     /// Healthy or successful.
     Good,
     /// Unknown or pending.
@@ -52,7 +52,7 @@ pub(crate) enum TextStyle {
 
 impl TextStyle {
     /// Returns `text` in this style, or unchanged if `color` is off.
-    pub(crate) fn apply(self, text: &str, color: bool) -> String {
+    pub fn apply(self, text: &str, color: bool) -> String {
         if !color {
             return text.to_owned();
         }

@@ -7,7 +7,7 @@ use super::terminal::TextStyle;
 
 /// A text table. The last column is not padded.
 #[derive(Debug)]
-pub(crate) struct TextTable {
+pub struct TextTable {
     table: Table,
     color: bool,
     rows: usize,
@@ -15,7 +15,7 @@ pub(crate) struct TextTable {
 
 impl TextTable {
     /// Creates a table with the given headers.
-    pub(crate) fn new(headers: &[&str], color: bool) -> Self {
+    pub fn new(headers: &[&str], color: bool) -> Self {
         let mut table = Table::new();
         table
             .load_style(presets::NOTHING)
@@ -42,10 +42,7 @@ impl TextTable {
     }
 
     /// Adds a row of cells, each with an optional style.
-    pub(crate) fn row<'a>(
-        &mut self,
-        cells: impl IntoIterator<Item = (&'a str, Option<TextStyle>)>,
-    ) {
+    pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = (&'a str, Option<TextStyle>)>) {
         let color = self.color;
         let cells = cells.into_iter().map(|(text, style)| {
             // An empty cell would shift the columns for tools that split on whitespace.
@@ -67,17 +64,17 @@ impl TextTable {
     }
 
     /// Adds a row of unstyled cells.
-    pub(crate) fn plain_row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
+    pub fn plain_row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
         self.row(cells.into_iter().map(|text| (text, None)));
     }
 
     /// Returns whether the table has no rows.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.rows == 0
     }
 
     /// Renders the table, or nothing if it has no rows.
-    pub(crate) fn render_unless_empty(&self) -> String {
+    pub fn render_unless_empty(&self) -> String {
         if self.is_empty() {
             String::new()
         } else {
@@ -86,7 +83,7 @@ impl TextTable {
     }
 
     /// Renders the table, with a newline after every line.
-    pub(crate) fn render(&self) -> String {
+    pub fn render(&self) -> String {
         let mut text = String::new();
         for line in self.table.lines() {
             text.push_str(line.trim_end());
