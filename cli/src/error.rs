@@ -4,9 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use torii_offline::OfflineError;
 use torii_transparent_proxy::RedirectError;
 
-use crate::offline::OfflineError;
 use torii_agent::DataplaneError;
 use torii_client::ClientError;
 use torii_client::context::ContextError;

@@ -12,7 +12,6 @@ mod argv;
 mod commands;
 mod error;
 mod migrate;
-pub mod offline;
 mod output;
 mod start;
 

@@ -7,13 +7,13 @@ mod parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use torii_offline::ServiceManifests;
 use torii_resource::format::{self, DocumentLocation, ParseMode, ParsedDocument, ReadOptions};
 use torii_resource::gateway_api::Gateway;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Document, ResourceKey};
 
 use crate::error::Failure;
-use crate::offline::ServiceManifests;
 use crate::output::{Terminal, error};
 
 use files::InputFile;

@@ -7,11 +7,11 @@ mod report;
 use std::path::PathBuf;
 
 use clap::Args;
+use torii_offline::Gateways;
 use torii_resource::format::ParseMode;
 use torii_runtime::clock;
 
 use crate::error::{Exit, Failure};
-use crate::offline::Gateways;
 use crate::output::{OutputFormat, Terminal, TextFormat, error, print, print_document};
 
 use super::manifests::{Manifests, read_files};

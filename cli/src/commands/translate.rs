@@ -12,7 +12,6 @@ use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, Mode, ResourceKey, name};
 
 use crate::error::{Exit, Failure};
-use crate::offline;
 use crate::output::{DataFormat, Terminal, error, print_document};
 
 use super::manifests::Manifests;
@@ -87,16 +86,16 @@ impl Translate {
             (None, name) => {
                 let gateway = NamespacedName::parse(&name);
                 let gateway = gateway.unwrap_or_else(|| NamespacedName::new("default", &name));
-                offline::gateway_proxy(documents, &gateway, zone)?
+                torii_offline::gateway_proxy(documents, &gateway, zone)?
             }
         };
         if self.ir {
-            let ir = offline::translate_to_ir(documents, &proxy, zone)?;
+            let ir = torii_offline::translate_to_ir(documents, &proxy, zone)?;
             warn(&ir.warnings);
             print_document(&ir, self.output.into())?;
             return Ok(Exit::Success);
         }
-        let translated = offline::translate(documents, &proxy, zone)?;
+        let translated = torii_offline::translate(documents, &proxy, zone)?;
         let redaction = if self.show_secrets {
             RedactionMode::Shown
         } else {

@@ -14,7 +14,6 @@ use torii_runtime::clock;
 
 use crate::commands::manifests::Manifests;
 use crate::error::Failure;
-use crate::offline;
 
 /// What evaluates requests.
 pub(super) enum Evaluator {
@@ -43,7 +42,12 @@ impl Evaluator {
         match self {
             Self::Files(manifests, zone) => {
                 let (documents, zone) = (manifests.documents(), zone.as_deref());
-                Ok(offline::explain(documents, query, zone, clock::now())?)
+                Ok(torii_offline::explain(
+                    documents,
+                    query,
+                    zone,
+                    clock::now(),
+                )?)
             }
             Self::ControlPlane(client) => match client.explain(query, zone).await {
                 // With a proxy or a zone in the query, the error may be about that name.
@@ -66,7 +70,7 @@ impl Evaluator {
         let mut sidecar = match self {
             Self::ControlPlane(client) => client.explain_outbound(query).await?,
             Self::Files(manifests, zone) => {
-                offline::explain_outbound(manifests.documents(), query, zone.as_deref())?
+                torii_offline::explain_outbound(manifests.documents(), query, zone.as_deref())?
             }
         };
         let mut gateways = Vec::new();

@@ -17,7 +17,6 @@ use crate::migrate::findings::Findings;
 use crate::migrate::installation::{self, Installation, KumaProxy};
 use crate::migrate::options::ZoneRename;
 use crate::migrate::source::KumaDocument;
-use crate::offline;
 use crate::output::Terminal;
 use crate::output::progress::Progress;
 
@@ -145,7 +144,8 @@ impl<'a> Comparison<'a> {
                 check_version(&reported.version)
                     .map_err(|reason| Failure::Other(format!("zone {zone}: {reason}")))?;
             }
-            let index = |of: &Installation| offline::index_resources(of.resources_in(zone), zone);
+            let index =
+                |of: &Installation| torii_offline::index_resources(of.resources_in(zone), zone);
             let (index, renamed) = (index(&installation), renamed.as_ref().map(index));
             let dumps = stream::iter(proxies).map(|proxy| self.read_dump(zone, proxy));
             let mut dumps = dumps.buffered(CONCURRENT_DUMPS).zip(stream::iter(proxies));

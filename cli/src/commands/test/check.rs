@@ -6,9 +6,9 @@ use std::fmt::Display;
 use serde::Serialize;
 use torii_api_types::explain::{BackendTrace, EditKind, EditTrace, PolicyResult, RequestOutcome};
 use torii_explain::{Evaluation, backend_name};
+use torii_offline::OfflineError;
 
 use super::file::{Expectation, ExpectedHeaders};
-use crate::offline::OfflineError;
 
 const ABSENT: &str = "no such header";
 /// Percentage points by which a share may differ, so that a third can be written as 33.3.

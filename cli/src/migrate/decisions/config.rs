@@ -8,7 +8,6 @@ use torii_index::{Index, ProxyId};
 use torii_pipeline::{ConfigDocument, RedactionMode};
 
 use crate::migrate::{items, text};
-use crate::offline;
 
 /// Listeners that serve no traffic of applications, such as admin, DNS and metrics, and those that
 /// repeat an IPv4 listener. Offline rendering assumes a host without IPv6.
@@ -89,7 +88,7 @@ impl EnvoyConfig {
     /// # Errors
     /// Fails if it would send nothing.
     pub(crate) fn render(index: &Index, id: &ProxyId, zone: &str) -> Result<Self, String> {
-        let rendered = offline::render_proxy(index, id);
+        let rendered = torii_offline::render_proxy(index, id);
         let rendered =
             rendered.ok_or("Torii would not serve it; check that its mesh is imported")?;
         let document = ConfigDocument::from_snapshot(&rendered.snapshot, RedactionMode::Shown);

@@ -8,7 +8,6 @@ use crate::migrate::decisions::{Effect, EnvoyConfig, compare, compare_renamed};
 use crate::migrate::installation::{Installation, renamed};
 use crate::migrate::options::ZoneRename;
 use crate::migrate::source::{KumaDocument, parse_export};
-use crate::offline;
 
 const KUMA: &str = "\
 {type: Zone, name: east}
@@ -75,7 +74,7 @@ fn parse(text: &str) -> Vec<KumaDocument> {
 fn render(torii: &[KumaDocument]) -> (Installation, EnvoyConfig) {
     let zones = BTreeMap::from([("east".to_owned(), "east".to_owned())]);
     let installation = Installation::new(&parse(KUMA), torii, &zones).unwrap();
-    let index = offline::index_resources(installation.resources_in("east"), "east");
+    let index = torii_offline::index_resources(installation.resources_in("east"), "east");
     let config = EnvoyConfig::render(&index, &installation.proxies["east"][0].id, "east");
     (installation, config.unwrap())
 }

@@ -32,8 +32,8 @@ use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{SidecarTranslator, Translator, zone_proxy};
 
 pub use error::{FieldViolation, OfflineError};
-pub(crate) use gateways::Gateways;
-pub(crate) use services::ServiceManifests;
+pub use gateways::Gateways;
+pub use services::ServiceManifests;
 
 /// The configuration rendered for a proxy.
 #[derive(Clone, Debug)]
@@ -124,7 +124,7 @@ pub fn translate(
 }
 
 /// Renders the configuration of `proxy`, or returns `None` if the index does not have it.
-pub(crate) fn render_proxy(index: &Index, proxy: &ProxyId) -> Option<Translated> {
+pub fn render_proxy(index: &Index, proxy: &ProxyId) -> Option<Translated> {
     let mut warnings = Vec::new();
     let rendered = if let Some(view) = index.view(proxy) {
         warnings.extend(gateway_api::problems(index));
@@ -225,7 +225,7 @@ fn build_index(documents: &[Document], zone: Option<&str>) -> Result<Index, Offl
 }
 
 /// Builds the index of a zone that stores these resources.
-pub(crate) fn index_resources(resources: Vec<Arc<Resource>>, zone: &str) -> Index {
+pub fn index_resources(resources: Vec<Arc<Resource>>, zone: &str) -> Index {
     let mut index = Index::new(zone).with_placeholders();
     let changes = resources.into_iter();
     index.apply(changes.map(|resource| (resource.key.clone(), Some(resource))));

@@ -15,11 +15,12 @@ use torii_translate::Translator;
 use super::{OfflineError, build_resources, gateway_api, index_resources, render_builtin_gateway};
 
 /// The gateways in documents.
-pub(crate) struct Gateways {
+#[expect(missing_debug_implementations, reason = "holds private keys")]
+pub struct Gateways {
     /// By `MESH/NAME`.
     by_name: BTreeMap<String, (ir::Gateway, Observations<'static>)>,
     /// What the gateways omit from the documents, and what else is surprising.
-    pub(crate) warnings: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 impl Gateways {
@@ -27,7 +28,7 @@ impl Gateways {
     ///
     /// # Errors
     /// Fails if a document would be rejected.
-    pub(crate) fn new(
+    pub fn new(
         documents: &[Document],
         zone: Option<&str>,
         now: jiff::Timestamp,
@@ -70,7 +71,7 @@ impl Gateways {
     ///
     /// # Errors
     /// Fails if no gateway matches, or if the request does not single one out.
-    pub(crate) fn evaluate(
+    pub fn evaluate(
         &self,
         selector: &GatewaySelector,
         request: &GatewayRequest,
@@ -89,7 +90,7 @@ impl Gateways {
     }
 
     /// Returns the rules that the gateways serve, each with a description of one of its matches.
-    pub(crate) fn rules(&self) -> BTreeMap<RuleId, String> {
+    pub fn rules(&self) -> BTreeMap<RuleId, String> {
         let gateways = self.by_name.values();
         let rules = gateways.flat_map(|(gateway, _)| torii_explain::rules(gateway));
         rules.collect()

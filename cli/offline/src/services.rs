@@ -13,14 +13,14 @@ use torii_resource::{Document, FormatError};
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
 /// The Services and EndpointSlices of the input.
-#[derive(Default)]
-pub(crate) struct ServiceManifests {
+#[derive(Debug, Default)]
+pub struct ServiceManifests {
     services: BTreeMap<NamespacedName, ServiceSpec>,
     /// By the name of their Service.
     slices: BTreeMap<NamespacedName, Vec<Slice>>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ServiceSpec {
     r#type: String,
@@ -32,28 +32,28 @@ struct ServiceSpec {
     annotations: BTreeMap<String, String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 struct Slice {
     // `kubectl get` prints `null` for an empty slice.
     ports: Option<Vec<SlicePort>>,
     endpoints: Option<Vec<SliceEndpoint>>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 struct SlicePort {
     #[serde(default)]
     name: String,
     port: Option<u32>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 struct SliceEndpoint {
     addresses: Vec<String>,
     #[serde(default)]
     conditions: Conditions,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 struct Conditions {
     ready: Option<bool>,
     serving: Option<bool>,
@@ -65,7 +65,7 @@ impl ServiceManifests {
     ///
     /// # Errors
     /// Fails if one of its fields has the wrong type.
-    pub(crate) fn add(&mut self, object: &Value) -> Result<bool, serde_json::Error> {
+    pub fn add(&mut self, object: &Value) -> Result<bool, serde_json::Error> {
         let meta = &object["metadata"];
         let namespace = meta["namespace"].as_str().unwrap_or("default");
         let name = |name: &Value| NamespacedName::new(namespace, name.as_str().unwrap_or_default());
@@ -90,7 +90,7 @@ impl ServiceManifests {
     ///
     /// # Errors
     /// Fails if a document cannot be parsed.
-    pub(crate) fn into_documents(self) -> Result<Vec<Document>, FormatError> {
+    pub fn into_documents(self) -> Result<Vec<Document>, FormatError> {
         let documents = self.services.into_iter().map(|(name, mut spec)| {
             let slices = self.slices.get(&name).map_or(&[][..], Vec::as_slice);
             for port in &mut spec.ports {
