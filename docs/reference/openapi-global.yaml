@@ -19686,6 +19686,34 @@ paths:
         "503":
           $ref: "#/components/responses/Unavailable"
   "/torii/zones/{name}/kuma":
+    get:
+      tags:
+      - Cluster
+      summary: Returns the settings with which a Kuma zone last connected.
+      operationId: getKumaZoneSettings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      responses:
+        "200":
+          description: The settings, as at `/config` of Kuma's API.
+          content:
+            application/json:
+              schema:
+                type: object
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: No Kuma zone of this name has sent readable settings.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
     post:
       tags:
       - Cluster

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Extension, Json};
+use serde_json::{Map, Value};
 use torii_api::inspect::InsightSnapshot as _;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect};
 use torii_api_types::adoption::{AdoptionChange, AdoptionEffect, ZoneAdoption};
@@ -18,6 +19,7 @@ pub(crate) fn routes() -> Routes {
     Routes::new()
         .route(Action::ReadStatus, || routes!(review_zone))
         .route(Action::AcceptZone, || routes!(adopt_zone))
+        .route(Action::AcceptZone, || routes!(get_kuma_settings))
 }
 
 /// Shows what a held Kuma zone would lose if it received the resources of this control plane.
@@ -58,6 +60,26 @@ async fn adopt_zone(
         zones::adopt(&state.store, &name, &request.identity.to_string()).await?;
     }
     Ok(Json(review))
+}
+
+/// Returns the settings with which a Kuma zone last connected.
+#[utoipa::path(
+    get, path = "/torii/zones/{name}/kuma", operation_id = "getKumaZoneSettings", tag = "Cluster",
+    responses(
+        (status = 200, description = "The settings, as at `/config` of Kuma's API.", body = Object),
+        (status = 404, description = "No Kuma zone of this name has sent readable settings."),
+    ),
+)]
+async fn get_kuma_settings(
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Json<Map<String, Value>>, Problem> {
+    request.require(Action::AcceptZone)?;
+    let view = state.store.linearizable().await?;
+    zones::kuma_settings(&view, &name)
+        .map(Json)
+        .ok_or_else(|| Problem::not_found("No Kuma zone of this name has sent readable settings"))
 }
 
 async fn review(state: &GlobalRouteState, name: &str) -> Result<ZoneAdoption, Problem> {

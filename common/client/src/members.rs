@@ -102,4 +102,13 @@ impl RestClient {
         let path = format!("/torii/zones/{}/adoption", encode_segment(zone));
         self.call(HttpRequest::idempotent_post(path)).await
     }
+
+    /// Returns the settings with which a Kuma zone last connected, as Kuma's `/config` has them.
+    ///
+    /// # Errors
+    /// Fails with 404 if the zone has sent none that can be read.
+    pub async fn kuma_settings(&self, zone: &str) -> Result<serde_json::Value, ClientError> {
+        let path = format!("/torii/zones/{}/kuma", encode_segment(zone));
+        self.call(HttpRequest::get(path)).await
+    }
 }

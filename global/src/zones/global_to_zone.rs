@@ -29,7 +29,7 @@ use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
 use super::zone_view::ZoneView;
-use super::{encode, recovery, rejection, zone_type};
+use super::{encode, kuma_settings, recovery, rejection, zone_type};
 use crate::cluster::cluster_id;
 use crate::metrics;
 use crate::status::aggregate::Connection;
@@ -73,6 +73,11 @@ async fn run_stream(
     }
     if let Err(status) = zone_type::admit(zones, client, peer.variant()).await {
         return status;
+    }
+    if !peer.torii
+        && let Err(error) = kuma_settings::record(&zones.store, &client.zone, &peer.config).await
+    {
+        return Status::unavailable(error.to_string());
     }
     let connection = describe_connection(client, registration, &peer);
     tracing::info!(zone = %client.zone, kind = connection.kind.as_str(), version = %peer.version, "zone connected");

@@ -655,6 +655,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Global,
         Method::GET,
+        "/torii/zones/{name}/kuma",
+        Action::AcceptZone,
+    ),
+    (
+        ServedBy::Global,
+        Method::GET,
         "/torii/zones/{name}/connection",
         Action::ReadScopedStatus,
     ),

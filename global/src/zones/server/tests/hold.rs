@@ -5,9 +5,9 @@ use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
 
 use super::fixture::{Downstream, Fixture, Upstream};
-use crate::zones::adopt;
 use crate::zones::hold::{HoldState, state};
 use crate::zones::sync_limit::SyncLimits;
+use crate::zones::{adopt, kuma_settings};
 
 fn hold_state(fixture: &Fixture) -> Option<HoldState> {
     state(&fixture.zones.store.view(), "east")
@@ -131,5 +131,16 @@ async fn nack_names_resource_without_hash_suffix() {
     };
     let described = crate::zones::rejection::describe(&fixture.zones.store.view(), &rejected);
     assert_eq!(described, "Timeout default/slow: conf: must be set");
+    fixture.shutdown().await;
+}
+
+#[tokio::test]
+async fn unreadable_settings_replace_earlier_ones() {
+    let fixture = Fixture::new().await;
+    let store = &fixture.zones.store;
+    for (config, is_known) in [("{}", true), ("{", false), ("{}", true), ("", false)] {
+        kuma_settings::record(store, "east", config).await.unwrap();
+        assert_eq!(kuma_settings(&store.view(), "east").is_some(), is_known);
+    }
     fixture.shutdown().await;
 }
