@@ -150,7 +150,7 @@ SUITES = [
         "product",
         "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
-        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store cli/src cli/offline common/cluster global/src zone/src "
+        inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store cli/src cli/migrate cli/offline common/cluster global/src zone/src "
         "zone/ads/src zone/agent zone/gateway-api/src",
         seconds=300,
         needs=("root", "nftables"),
@@ -162,7 +162,7 @@ SUITES = [
         "check that test-product notices the violation of each property, and still sees each known failure",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -k can_fail && "
         f"{RUN_PYTHON} chaos/product/run.py --histories=0 --shrink-minutes=0 --results=target/bench/product-known.json",
-        inputs=f"{PRODUCT} {ROUTING} {ROLLOUTS} common/resource/src common/api/src cli/src cli/offline common/cluster global/src zone/src zone/agent",
+        inputs=f"{PRODUCT} {ROUTING} {ROLLOUTS} common/resource/src common/api/src cli/src cli/migrate cli/offline common/cluster global/src zone/src zone/agent",
         seconds=780,
         needs=("root", "nftables"),
         not_in_ci="takes most of the time that CI has for suites",
@@ -197,7 +197,7 @@ SUITES = [
         "end-to-end",
         "the costlier tests of whole deployments: examples, policies, members, credentials and zones of three nodes",
         f"{LEFT_OUT}{END_TO_END_TESTS}'",
-        inputs=f"cli/src cli/offline cli/tests/e2e common/api/src common/auth common/store {KDS} common/cluster global/src zone/src zone/ads/src zone/agent "
+        inputs=f"cli/src cli/migrate cli/offline cli/tests/e2e common/api/src common/auth common/store {KDS} common/cluster global/src zone/src zone/ads/src zone/agent "
         f"{ROUTING} deploy/local deploy/examples {ENVOY} .config/nextest.toml",
         seconds=400,
         needs=("root", "nftables", "a memory cgroup", "chromium", "curl", "nginx", "openssl", "python3"),
@@ -206,7 +206,7 @@ SUITES = [
         "slow",
         "the guides, the simulation's fixed scenarios, and a short form of chaos-system",
         f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
-        inputs=f"cli/src cli/offline common/client common/store common/cluster global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
+        inputs=f"cli/src cli/migrate cli/offline common/client common/store common/cluster global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
         "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
         "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
         seconds=840,
@@ -432,7 +432,7 @@ SUITES = [
         "kuma",
         "Kuma 2.14.3's programs against Torii (TORII_KUMA_BIN=directory)",
         f"{NEXTEST} --test e2e --profile all kuma_programs::",
-        inputs=f"{KDS} proto/kuma cli/src/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
+        inputs=f"{KDS} proto/kuma cli/migrate cli/src/commands/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
         "cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md docs/guides/replace-a-kuma-zone.md",
         seconds=900,
         needs=("Kuma", "root", "nftables", "iptables", "IPv6", "curl", "openssl", "PostgreSQL"),
@@ -441,7 +441,7 @@ SUITES = [
         "kuma",
         "kuma",
         "replace a Kuma zone (TORII_KUMA_BIN=directory)",
-        f"{KDS} cli/src/migrate* docs/guides/replace-a-kuma-zone-kubernetes.md",
+        f"{KDS} cli/migrate cli/src/commands/migrate* docs/guides/replace-a-kuma-zone-kubernetes.md",
         seconds=600,
         needs=(*CLUSTER, "Kuma", "iptables"),
     ),

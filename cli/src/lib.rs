@@ -11,7 +11,6 @@ mod args;
 mod argv;
 mod commands;
 mod error;
-mod migrate;
 mod output;
 mod start;
 

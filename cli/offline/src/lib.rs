@@ -119,30 +119,30 @@ pub fn translate(
     proxy: &ProxyId,
     zone: Option<&str>,
 ) -> Result<Translated, OfflineError> {
-    render_proxy(&build_index(documents, zone)?, proxy)
+    render_proxy(&build_index(documents, zone)?, proxy, None)
         .ok_or_else(|| OfflineError::DataplaneNotFound(proxy.clone()))
 }
 
 /// Renders the configuration of `proxy`, or returns `None` if the index does not have it.
-pub fn render_proxy(index: &Index, proxy: &ProxyId) -> Option<Translated> {
+/// `features` are those of its running agent, if there is one.
+pub fn render_proxy(
+    index: &Index,
+    proxy: &ProxyId,
+    features: Option<&DataplaneFeatures>,
+) -> Option<Translated> {
+    let assumed = assumed_features(proxy);
+    let features = features.unwrap_or(&assumed);
     let mut warnings = Vec::new();
     let rendered = if let Some(view) = index.view(proxy) {
         warnings.extend(gateway_api::problems(index));
-        render_builtin_gateway(&view)
+        render_gateway_for(&view, features)
     } else if let Some(view) = index.sidecar(proxy) {
-        let id = &view.proxy.id;
-        let features = DataplaneFeatures {
-            log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
-            system_ca: Some(DEFAULT_SYSTEM_CA.into()),
-            telemetry: AgentTelemetry::ASSUMED,
-            ..DataplaneFeatures::default()
-        };
-        render_sidecar(&view, None, &features)
+        render_sidecar(&view, None, features)
     } else if let Some(view) = index.ingress(proxy) {
         render_ingress(&view, Some(&ProxyIdentity::placeholder()))
     } else {
         let view = index.egress(proxy)?;
-        render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA))
+        render_egress(&view, &BTreeMap::new(), features.system_ca.as_deref())
     };
     warnings.extend(rendered.errors);
     warnings.extend(rendered.notes);
@@ -232,12 +232,26 @@ pub fn index_resources(resources: Vec<Arc<Resource>>, zone: &str) -> Index {
     index
 }
 
-/// Renders a builtin gateway, assuming an agent that reads access logs and has no working
-/// directory.
-fn render_builtin_gateway(view: &GatewayView) -> Rendered {
-    let id = &view.proxy.id;
-    let input = PerProxyInput {
+/// Assumes an agent that reads access logs and has no working directory.
+fn assumed_features(id: &ProxyId) -> DataplaneFeatures {
+    DataplaneFeatures {
         log_pipe: Some(access_log_path("", &id.name, &id.mesh).into()),
+        system_ca: Some(DEFAULT_SYSTEM_CA.into()),
+        telemetry: AgentTelemetry::ASSUMED,
+        ..DataplaneFeatures::default()
+    }
+}
+
+fn render_builtin_gateway(view: &GatewayView) -> Rendered {
+    render_gateway_for(view, &assumed_features(&view.proxy.id))
+}
+
+fn render_gateway_for(view: &GatewayView, features: &DataplaneFeatures) -> Rendered {
+    let input = PerProxyInput {
+        log_pipe: features.log_pipe.clone(),
+        extra_addresses: Arc::clone(&features.extra_listen_addresses),
+        system_ca: features.system_ca.clone(),
+        telemetry: features.telemetry.clone(),
         ..PerProxyInput::new(view.proxy.clone())
     };
     let shared = GroupRenderer::default().render(&view.group);

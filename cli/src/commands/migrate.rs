@@ -16,18 +16,17 @@ use serde_json::Value;
 use torii_api_types::status::ControlPlaneRole;
 use torii_client::context::ConnectionFlags;
 use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
+use torii_migrate::check_version;
+use torii_migrate::findings::Findings;
+use torii_migrate::options::{ImportOptions, StoredResources, ZoneRename};
+use torii_migrate::plan::ImportPlan;
+use torii_migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
+use torii_migrate::source::{KumaDocument, exported_version, parse_export};
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
 
-use self::comparison::Comparison;
+use self::comparison::{AcceptFlags, Comparison};
 use super::{connect, manifests};
 use crate::error::{Exit, Failure};
-use crate::migrate::check_version;
-use crate::migrate::decisions::Effect;
-use crate::migrate::findings::Findings;
-use crate::migrate::options::{ImportOptions, StoredResources, ZoneRename};
-use crate::migrate::plan::ImportPlan;
-use crate::migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
-use crate::migrate::source::{KumaDocument, exported_version, parse_export};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 
 const EXAMPLES: &str = "\
@@ -44,7 +43,7 @@ is written in one revision, or nothing is. The tokens and mesh certificates of b
 
 Exit codes:
   0  imported, or with --dry-run, would be imported
-  1  nothing was written: a resource is invalid or missing, a zone's permissions or filters would change, or a request failed";
+  1  nothing was written: a resource is invalid or missing, a zone's proxies would change, or a request failed";
 
 /// Import the resources, CAs and signing keys of a Kuma 2.x installation
 #[derive(Args, Debug)]
@@ -92,10 +91,8 @@ pub(crate) struct Migrate {
     #[arg(long, value_name = "NAME")]
     global_context: Option<String>,
 
-    /// When importing into a zone: go on without comparing the proxies. Requests that Kuma denies may
-    /// then be allowed
-    #[arg(long)]
-    skip_comparison: bool,
+    #[command(flatten)]
+    accept: AcceptFlags,
 
     /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
     #[arg(long)]
@@ -111,7 +108,7 @@ pub(crate) struct Migrate {
 
 #[derive(Debug, Subcommand)]
 enum MigrateSubcommand {
-    Compare(compare::CompareDecisions),
+    Compare(compare::CompareProxies),
     Status(status::ShowProgress),
     TakeOver(take_over::TakeOverZone),
     Verify(verify::VerifyMigration),
@@ -138,7 +135,7 @@ impl Migrate {
         let options = self.options(&client).await?;
         let stored = list_stored(&client, &options.mode).await?;
         let global = match options.zones() {
-            Some(rename) => self.connect_global(rename.new, terminal).await?,
+            Some(rename) => Some(self.connect_global(rename.new, terminal).await?),
             None => None,
         };
         let current = match &global {
@@ -148,18 +145,16 @@ impl Migrate {
         let mut plan = ImportPlan::new(&documents, &stored, &options);
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
-        let compared = options.zones().filter(|_| !self.skip_comparison);
-        let compared = compared.map(|rename| (rename, plan.resources()));
+        let compared = options.zones().map(|rename| (rename, plan.resources()));
         let mut report = plan.into_report(&preview, current.as_deref());
-        if let Some((rename, imported)) = compared {
-            let findings = Box::pin(self.compare(global.as_ref(), rename, imported, terminal));
+        if let Some(((rename, imported), global)) = compared.zip(global.as_ref()) {
+            let findings = Box::pin(self.compare(global, rename, imported, terminal));
             let findings = findings.await.map_err(|failure| {
                 Failure::Other(format!(
-                    "nothing was written, because the proxies could not be compared: {failure}. To import without that, pass --skip-comparison"
+                    "nothing was written, because the proxies could not be compared: {failure}"
                 ))
             })?;
-            // Backends can only be changed once the new zone has proxies.
-            findings.add_to(&mut report, Effect::Denies);
+            findings.add_to(&mut report);
         }
         if self.output == OutputFormat::Table {
             print(&report.render(terminal.color_stdout))?;
@@ -211,13 +206,11 @@ impl Migrate {
     /// Compares the proxies of all zones, as if the new zone had `imported`.
     async fn compare(
         &self,
-        global: Option<&RestClient>,
+        global: &RestClient,
         rename: ZoneRename<'_>,
         imported: Vec<Value>,
         terminal: Terminal,
     ) -> Result<Findings, Failure> {
-        let hint = "select the global control plane with --global-context";
-        let global = global.ok_or_else(|| Failure::Usage(hint.to_owned()))?;
         // A single zone never connects to Torii, so only its own API has its proxies.
         let zones = global.status().await?.zones;
         let is_connected =
@@ -227,44 +220,31 @@ impl Migrate {
         let mut comparison = Comparison::read(global, api.as_ref(), namespace).await?;
         comparison.replace_zone(rename.old, rename.new, imported);
         if rename.old == rename.new {
-            return comparison.run(Some(rename.old), None, terminal).await;
+            return comparison
+                .run(Some(rename.old), None, &self.accept, terminal)
+                .await;
         }
-        comparison.run(None, Some(rename), terminal).await
+        comparison
+            .run(None, Some(rename), &self.accept, terminal)
+            .await
     }
 
-    /// Connects to the global control plane of `zone`, which has the resources of all zones. Returns
-    /// `None` with a warning if none was selected and the current context is another one.
-    async fn connect_global(
-        &self,
-        zone: &str,
-        terminal: Terminal,
-    ) -> Result<Option<RestClient>, Failure> {
+    /// Connects to the global control plane of `zone`, which has the resources of all zones.
+    async fn connect_global(&self, zone: &str, terminal: Terminal) -> Result<RestClient, Failure> {
         let flags = ConnectionFlags {
             config_file: self.connection.config_file.clone(),
             context: self.global_context.clone(),
             ..ConnectionFlags::default()
         };
-        let global = match connect(&flags, terminal) {
-            Ok(client) => {
-                let status = client.status().await?;
-                let has_zone = status.zones.iter().any(|known| known.name == zone);
-                (status.role == ControlPlaneRole::Global && has_zone).then_some(client)
-            }
-            Err(failure) if self.global_context.is_some() => return Err(failure),
-            Err(_) => None,
-        };
-        if global.is_none() {
-            if let Some(context) = &self.global_context {
-                return Err(Failure::Usage(format!(
-                    "invalid --global-context {context}: it is not the global control plane of zone {zone}"
-                )));
-            }
-            let message = format!(
-                "only the input is checked for references to the Kuma zone, because the current context is not the global control plane of zone {zone}; select it with --global-context"
-            );
-            error::warn(&message, terminal);
+        let client = connect(&flags, terminal)?;
+        let status = client.status().await?;
+        let has_zone = status.zones.iter().any(|known| known.name == zone);
+        if status.role != ControlPlaneRole::Global || !has_zone {
+            return Err(Failure::Usage(format!(
+                "the proxies are compared through the global control plane of zone {zone}; select it with --global-context"
+            )));
         }
-        Ok(global)
+        Ok(client)
     }
 
     async fn options(&self, client: &RestClient) -> Result<ImportOptions, Failure> {

@@ -7,6 +7,7 @@ mod installation;
 mod mesh_services;
 mod metrics;
 pub(crate) mod migration;
+mod planted;
 mod quickstart;
 mod site;
 pub(crate) mod takeover;

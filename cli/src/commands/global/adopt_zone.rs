@@ -2,12 +2,12 @@
 
 use clap::Args;
 use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, ZoneAdoption};
+use torii_migrate::losses;
 
 use crate::commands::connect;
 use crate::commands::migrate::kuma_api::KumaApiFlags;
 use crate::commands::migrate::list_stored;
 use crate::error::{Exit, Failure};
-use crate::migrate::losses;
 use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;

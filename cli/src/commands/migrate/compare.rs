@@ -2,12 +2,12 @@
 
 use clap::Args;
 use torii_client::context::ConnectionFlags;
+use torii_migrate::options::ZoneRename;
 
-use super::comparison::Comparison;
+use super::comparison::{AcceptFlags, Comparison};
 use super::kuma_api::KumaApiFlags;
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::migrate::options::ZoneRename;
 use crate::output::{OutputFormat, Terminal, print, print_document};
 
 const EXAMPLES: &str = "\
@@ -16,19 +16,21 @@ Examples:
   torii migrate compare                                  the same, once the Kuma zones sync from Torii
   torii migrate compare --zone east --new-name east-2    also show what the new name changes in all zones, and what
                                                          still depends on east
+  torii migrate compare --accept 3f9c01ab77de            accept the difference with this ID
 
 Reads the configuration that Kuma gave to each Envoy, and renders what Torii would send to the same proxy from the resources
-that Torii holds. Both are evaluated for the same clients, connections and requests. No traffic is sent and nothing is written.
+that Torii holds. Each difference blocks, unless it is known to be harmless. The settings of Kuma's zone control planes are
+checked too. No traffic is sent and nothing is written.
 
 Exit codes:
   0  no blocking difference
-  1  error, or a proxy could not be compared
-  3  a client would be allowed or denied, a filter would disappear or change, or a backend would change";
+  1  error, or a proxy or the settings could not be read
+  3  a difference blocks";
 
-/// Compare who may call whom, the filters and the backends of each Kuma proxy with Torii's
+/// Compare the Envoy configuration of each Kuma proxy with Torii's
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub(super) struct CompareDecisions {
+pub(super) struct CompareProxies {
     #[command(flatten)]
     kuma_api: KumaApiFlags,
 
@@ -41,7 +43,10 @@ pub(super) struct CompareDecisions {
     #[arg(long, value_name = "ZONE", requires = "zone")]
     new_name: Option<String>,
 
-    /// Output format. JSON and YAML list every case
+    #[command(flatten)]
+    accept: AcceptFlags,
+
+    /// Output format. JSON and YAML list every proxy and place
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: OutputFormat,
 
@@ -49,7 +54,7 @@ pub(super) struct CompareDecisions {
     connection: ConnectionFlags,
 }
 
-impl CompareDecisions {
+impl CompareProxies {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let api = self.kuma_api.client()?;
         let client = connect(&self.connection, terminal)?;
@@ -65,18 +70,17 @@ impl CompareDecisions {
         let rename = rename.map(|(old, new)| ZoneRename { old, new });
         // A zone does not have the policies of the other zones.
         let selected = zone.filter(|_| local.is_some() || rename.is_none());
-        let findings = comparison.run(selected, rename, terminal).await?;
+        let findings = comparison
+            .run(selected, rename, &self.accept, terminal)
+            .await?;
         match self.output {
             OutputFormat::Table => print(&findings.render(terminal.color_stdout))?,
             format => print_document(&findings, format)?,
         }
-        if !findings.not_compared.is_empty() {
-            let reasons = findings.not_compared.iter();
-            let reasons: Vec<_> = reasons
-                .map(|(proxy, reason)| format!("{proxy}: {reason}"))
-                .collect();
+        let reasons = findings.unreadable();
+        if !reasons.is_empty() {
             return Err(Failure::Other(format!(
-                "these proxies could not be compared:\n  {}",
+                "the comparison is incomplete:\n  {}",
                 reasons.join("\n  ")
             )));
         }

@@ -2,26 +2,36 @@
 
 use std::collections::BTreeMap;
 
+use clap::Args;
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_client::RestClient;
 use torii_index::Index;
+use torii_migrate::check_version;
+use torii_migrate::comparison::{self, ConfigError, Differences, EnvoyConfig};
+use torii_migrate::findings::{Findings, FindingsBuilder};
+use torii_migrate::installation::{self, Installation, KumaProxy};
+use torii_migrate::options::ZoneRename;
+use torii_migrate::settings::ChangedSettings;
+use torii_migrate::source::KumaDocument;
 use torii_resource::http_path::encode_segment;
 
 use super::kuma_api::KumaApi;
 use crate::error::Failure;
-use crate::migrate::check_version;
-use crate::migrate::decisions::{self, DecisionDifference, EnvoyConfig};
-use crate::migrate::findings::Findings;
-use crate::migrate::installation::{self, Installation, KumaProxy};
-use crate::migrate::options::ZoneRename;
-use crate::migrate::source::KumaDocument;
-use crate::output::Terminal;
 use crate::output::progress::Progress;
+use crate::output::{Terminal, error};
 
 /// Number of config dumps that are requested at once.
 const CONCURRENT_DUMPS: usize = 8;
+
+/// The differences that an operator accepts.
+#[derive(Args, Debug)]
+pub(super) struct AcceptFlags {
+    /// Accept the blocking difference with this ID (repeatable). Everything else is still compared
+    #[arg(long = "accept", value_name = "ID", value_delimiter = ',')]
+    ids: Vec<String>,
+}
 
 /// What the two products hold.
 pub(super) struct Comparison<'a> {
@@ -81,9 +91,12 @@ impl<'a> Comparison<'a> {
     pub(super) fn replace_zone(&mut self, zone: &str, successor: &str, imported: Vec<Value>) {
         self.torii
             .retain(|document| !installation::is_lost_with(document, zone, successor));
-        crate::migrate::takeover::adjust_copies(&mut self.torii, zone, &imported);
+        torii_migrate::takeover::adjust_copies(&mut self.torii, zone, &imported);
         let document = |value| KumaDocument::new(String::new(), value, self.namespace);
-        self.torii.extend(imported.into_iter().map(document));
+        // The proxies and their generated services are read from Kuma, and must not count twice.
+        let documents = imported.into_iter().map(document);
+        self.torii
+            .extend(documents.filter(|document| !installation::is_reported(document)));
         // A zone's own resources need no zone label.
         for name in [zone, successor, ""] {
             self.zones.insert(name.to_owned(), zone.to_owned());
@@ -96,12 +109,19 @@ impl<'a> Comparison<'a> {
         &self,
         selected: Option<&str>,
         rename: Option<ZoneRename<'_>>,
+        accept: &AcceptFlags,
         terminal: Terminal,
     ) -> Result<Findings, Failure> {
         let mut progress = Progress::new(terminal);
-        let findings = Box::pin(self.compare(selected, rename, &mut progress)).await;
+        let collected = Box::pin(self.compare(selected, rename, &mut progress)).await;
         progress.done();
-        findings
+        let findings = collected?.finish(&accept.ids);
+        for id in &findings.unused_accepts {
+            let message =
+                format!("--accept {id} matches nothing; the difference has changed or is gone");
+            error::warn(&message, terminal);
+        }
+        Ok(findings)
     }
 
     async fn compare(
@@ -109,7 +129,7 @@ impl<'a> Comparison<'a> {
         selected: Option<&str>,
         rename: Option<ZoneRename<'_>>,
         progress: &mut Progress,
-    ) -> Result<Findings, Failure> {
+    ) -> Result<FindingsBuilder, Failure> {
         let kuma = self.api.as_ref().map_or(&self.torii, |(_, kuma)| kuma);
         let install = |torii: &[KumaDocument]| {
             Installation::new(kuma, torii, &self.zones).map_err(Failure::Other)
@@ -122,27 +142,40 @@ impl<'a> Comparison<'a> {
                 && rename.map_or_else(|| self.runs_kuma(zone), |rename| rename.new != zone)
         });
         let total: usize = installation.proxies.values().map(Vec::len).sum();
+        let mut findings = FindingsBuilder::default();
         if total == 0 || rename.is_some_and(|rename| !installation.proxies.contains_key(rename.old))
         {
             let source = match self.api {
                 Some(_) => "the control plane in --from",
                 None => "Torii's global control plane",
             };
-            return Err(Failure::Other(format!(
-                "found no proxy of Kuma to compare; check the name of the zone, and that it is connected to {source}"
-            )));
+            let reason = format!(
+                "found no proxy of Kuma; check the name of the zone, and that it is connected to {source}"
+            );
+            let Some(zone) = rename.map(|rename| rename.old).or(selected) else {
+                return Err(Failure::Other(reason));
+            };
+            findings.add_unreadable_zone(zone, "proxies", &reason);
         }
 
-        let mut findings = Findings::default();
+        let mut started = 0;
         for (zone, proxies) in &installation.proxies {
             if !self.zones.values().any(|known| known == zone) {
-                findings.zones_from_kuma.push(zone.clone());
+                findings.add_zone_from_kuma(zone);
             }
             let mut reported = self.status.zones.iter();
             let reported = reported.find(|known| known.name == *zone && self.api.is_none());
             if let Some(reported) = reported.filter(|known| known.kind == ZoneKind::Kuma) {
                 check_version(&reported.version)
                     .map_err(|reason| Failure::Other(format!("zone {zone}: {reason}")))?;
+            }
+            if self.runs_kuma(zone) && rename.is_none_or(|rename| rename.old == zone) {
+                match self.read_settings(zone).await {
+                    Ok(settings) => findings.add_settings(zone, settings),
+                    Err(failure) => {
+                        findings.add_unreadable_zone(zone, "settings", &failure.to_string())
+                    }
+                }
             }
             let index =
                 |of: &Installation| torii_offline::index_resources(of.resources_in(zone), zone);
@@ -151,21 +184,33 @@ impl<'a> Comparison<'a> {
             let mut dumps = dumps.buffered(CONCURRENT_DUMPS).zip(stream::iter(proxies));
             while let Some((dump, proxy)) = dumps.next().await {
                 let name = format!("{zone}/{}/{}", proxy.id.mesh, proxy.id.name);
-                let done = findings.compared + findings.not_compared.len();
-                progress.set_message(&format!("comparing {name} ({} of {total})", done + 1));
+                started += 1;
+                progress.set_message(&format!("comparing {name} ({started} of {total})"));
                 let rename = rename.zip(renamed.as_ref());
                 let result = dump.and_then(|dump| {
-                    let found = compare_proxy(&installation, &index, rename, zone, proxy, dump)?;
-                    for backend in found.old_backends {
-                        let dependents = findings.dependents.entry(backend).or_default();
-                        dependents.insert(name.clone());
-                    }
-                    Ok(found.differences)
+                    compare_proxy(&installation, &index, rename, zone, proxy, dump.as_ref())
+                        .map_err(|error| error.to_string())
                 });
-                findings.add(name, result);
+                match result {
+                    Ok(found) => {
+                        for backend in found.old_backends {
+                            findings.add_dependent(backend, &name);
+                        }
+                        findings.add_proxy(&name, found.differences);
+                    }
+                    Err(reason) => findings.add_unreadable_proxy(&name, &reason),
+                }
             }
         }
         Ok(findings)
+    }
+
+    async fn read_settings(&self, zone: &str) -> Result<ChangedSettings, Failure> {
+        let config = match &self.api {
+            Some((api, _)) => api.zone_settings(zone).await?,
+            None => self.client.kuma_settings(zone).await?,
+        };
+        ChangedSettings::new(&config).map_err(|error| Failure::Other(error.to_string()))
     }
 
     fn runs_kuma(&self, zone: &str) -> bool {
@@ -174,11 +219,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns what Kuma gave to a proxy, or `None` in a zone of Torii.
-    async fn read_dump(
-        &self,
-        zone: &str,
-        proxy: &KumaProxy,
-    ) -> Result<Option<EnvoyConfig>, String> {
+    async fn read_dump(&self, zone: &str, proxy: &KumaProxy) -> Result<Option<Value>, String> {
         if !self.runs_kuma(zone) {
             return Ok(None);
         }
@@ -213,13 +254,13 @@ impl<'a> Comparison<'a> {
                 "Kuma returned the config dump of {node}; give each proxy on a host its own networking.admin.port"
             ));
         }
-        EnvoyConfig::from_dump(&dump, zone).map(Some)
+        Ok(Some(dump))
     }
 }
 
 #[derive(Default)]
 struct ProxyFindings {
-    differences: Vec<DecisionDifference>,
+    differences: Differences,
     /// The backends that only the zone with the old name serves.
     old_backends: Vec<String>,
 }
@@ -231,21 +272,25 @@ fn compare_proxy(
     rename: Option<(ZoneRename<'_>, &Index)>,
     zone: &str,
     proxy: &KumaProxy,
-    dump: Option<EnvoyConfig>,
-) -> Result<ProxyFindings, String> {
-    let (clients, is_zone_proxy) = (&installation.clients, proxy.id.is_zone_proxy());
-    let torii = EnvoyConfig::render(index, &proxy.id, zone)?;
+    dump: Option<&Value>,
+) -> Result<ProxyFindings, ConfigError> {
+    let peers = &installation.peers;
+    let features = dump.map(comparison::agent_features).transpose()?;
+    let torii = EnvoyConfig::render(index, &proxy.id, zone, features.as_ref())?;
+    let kuma = dump
+        .map(|dump| EnvoyConfig::from_dump(dump, &proxy.id, zone))
+        .transpose()?;
     let mut found = ProxyFindings::default();
-    if let Some(kuma) = &dump {
+    if let Some(kuma) = &kuma {
         let new_zone = rename.map(|(rename, _)| rename.new);
-        found.differences = decisions::compare(kuma, &torii, clients, new_zone, is_zone_proxy)?;
+        found.differences = comparison::compare(kuma, &torii, peers, new_zone)?;
     }
     if let Some((rename, index)) = rename {
-        let renamed = EnvoyConfig::render(index, &proxy.id, zone)?;
-        let caused = decisions::compare_renamed(&torii, &renamed, clients, rename, is_zone_proxy)?;
-        found.differences.extend(caused);
-        if zone != rename.old && !is_zone_proxy {
-            found.old_backends = dump.unwrap_or(torii).clusters_only_in(rename.old);
+        let renamed = EnvoyConfig::render(index, &proxy.id, zone, features.as_ref())?;
+        let caused = comparison::compare_renamed(&torii, &renamed, peers, rename)?;
+        found.differences.blocking.extend(caused);
+        if zone != rename.old && !proxy.id.is_zone_proxy() {
+            found.old_backends = kuma.unwrap_or(torii).clusters_only_in(rename.old);
         }
     }
     Ok(found)

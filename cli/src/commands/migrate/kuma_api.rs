@@ -11,6 +11,8 @@ use serde_json::Value;
 use torii_api_types::resources::ResourceList;
 use torii_client::context::RedactedString;
 use torii_client::root_cause;
+use torii_migrate::check_version;
+use torii_migrate::source::KumaDocument;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::http_path::encode_segment;
 use torii_resource::{Access, Scope, registry};
@@ -18,8 +20,6 @@ use torii_runtime::settings::is_loopback;
 
 use crate::commands::manifests;
 use crate::error::Failure;
-use crate::migrate::check_version;
-use crate::migrate::source::KumaDocument;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest page that Kuma serves.
@@ -144,6 +144,19 @@ impl KumaApi {
             }
         }
         Ok(documents)
+    }
+
+    /// Returns the settings of a zone's control plane, or `null` if Kuma does not have them.
+    pub(super) async fn zone_settings(&self, zone: &str) -> Result<Value, Failure> {
+        let config = self.get::<Value>("/config").await?.unwrap_or_default();
+        if config["mode"] != "global" {
+            return Ok(config);
+        }
+        let path = format!("/zones/{}/_overview", encode_segment(zone));
+        let overview = self.get::<Value>(&path).await?.unwrap_or_default();
+        let subscriptions = overview["zoneInsight"]["subscriptions"].as_array();
+        let latest = subscriptions.and_then(|list| list.last()?["config"].as_str());
+        Ok(serde_json::from_str(latest.unwrap_or_default()).unwrap_or_default())
     }
 
     /// Returns the items of all pages, or `None` if the path does not exist.

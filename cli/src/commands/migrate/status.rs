@@ -3,12 +3,12 @@
 use clap::Args;
 use torii_api_types::status::ControlPlaneRole;
 use torii_client::context::ConnectionFlags;
+use torii_migrate::progress::MigrationProgress;
 use torii_resource::Kind as _;
 use torii_resource::kinds::Mesh;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::migrate::progress::MigrationProgress;
 use crate::output::{OutputFormat, Terminal, print, print_document};
 
 const EXAMPLES: &str = "\

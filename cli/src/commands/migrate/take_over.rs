@@ -8,21 +8,20 @@ use clap::Args;
 use torii_api_types::status::ControlPlaneRole;
 use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, RestClient};
+use torii_migrate::options::{ImportOptions, StoredResources};
+use torii_migrate::plan::ImportPlan;
+use torii_migrate::report::{MigrationReport, MigrationStatus};
+use torii_migrate::source::KumaDocument;
+use torii_migrate::takeover;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Mode, ResourceKey};
 use torii_zone::KUMA_IMPORT_SECRET;
 
-use super::comparison::Comparison;
+use super::comparison::{AcceptFlags, Comparison};
 use super::{MigrateOutput, dry_run, list_stored, read_exports};
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::migrate::decisions::Effect;
-use crate::migrate::options::{ImportOptions, StoredResources};
-use crate::migrate::plan::ImportPlan;
-use crate::migrate::report::{MigrationReport, MigrationStatus};
-use crate::migrate::source::KumaDocument;
-use crate::migrate::takeover;
 use crate::output::{OutputFormat, Terminal, print, print_document};
 
 /// How long to wait for `torii-kube`, which cannot tell when it has written everything.
@@ -61,9 +60,8 @@ pub(super) struct TakeOverZone {
     #[arg(long)]
     check: bool,
 
-    /// Go on without comparing the proxies. Requests that Kuma denies may then be allowed
-    #[arg(long)]
-    skip_comparison: bool,
+    #[command(flatten)]
+    accept: AcceptFlags,
 
     /// Output format. JSON and YAML list every name
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
@@ -100,9 +98,9 @@ impl TakeOverZone {
             return self.finish(&MigrationReport::default(), None, summary, terminal);
         }
         let checked = fs::read_to_string(self.record_file()).ok();
-        if !self.skip_comparison && checked != Some(takeover::checksum(&documents)) {
+        if checked != Some(takeover::checksum(&documents)) {
             self.refuse(&[format!(
-                "{} does not show that this export has passed --check; copy that file along with the export, run --check while Kuma's zone control plane runs, or pass --skip-comparison",
+                "{} does not show that this export has passed --check; copy that file along with the export, or run --check while Kuma's zone control plane runs",
                 self.record_file().display()
             )])?;
         }
@@ -167,10 +165,6 @@ impl TakeOverZone {
     ) -> Result<Exit, Failure> {
         let imported = [plan.resources(), takeover::cluster_services(documents)].concat();
         let mut report = plan.into_report(&BatchResponse::default(), None);
-        if self.skip_comparison {
-            let summary = "the export can be imported; its proxies were not compared";
-            return self.finish(&report, None, summary, terminal);
-        }
         let (zone, file) = (&self.zone, self.record_file());
         let record = |checksum: &str| {
             fs::write(&file, checksum).map_err(|error| {
@@ -187,8 +181,10 @@ impl TakeOverZone {
             zone,
         ))?;
         comparison.replace_zone(zone, zone, imported);
-        let findings = comparison.run(Some(zone), None, terminal).await?;
-        findings.add_to(&mut report, Effect::Moves);
+        let findings = comparison
+            .run(Some(zone), None, &self.accept, terminal)
+            .await?;
+        findings.add_to(&mut report);
         let summary = format!(
             "compared {} proxies; nothing prevents the takeover",
             findings.compared

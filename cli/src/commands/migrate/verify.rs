@@ -15,15 +15,15 @@ use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 use torii_client::context::ConnectionFlags;
 use torii_client::root_cause;
+use torii_migrate::compare::{AnswerDifference, GatewayAnswer, compare};
+use torii_migrate::requests::{self, RequestList, SafeRequest, TestedListener};
+use torii_migrate::{access_log, source::KumaDocument};
 use torii_resource::duration::DurationArg;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::registry;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::migrate::compare::{AnswerDifference, GatewayAnswer, compare};
-use crate::migrate::requests::{self, RequestList, SafeRequest, TestedListener};
-use crate::migrate::{access_log, source::KumaDocument};
 use crate::output::table::TextTable;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 

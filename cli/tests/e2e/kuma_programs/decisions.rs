@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::installation::{EGRESS, GATEWAY, INGRESS, KumaInstallation, Proxy};
+use super::planted;
 use super::site::KumaSite;
-use super::traffic::record_results;
 
 const RESOURCES: &str = include_str!("decisions.yaml");
 const COMPARE: &str = "torii migrate compare --from http://localhost:5681";
@@ -29,72 +29,6 @@ const PROXIES: [Proxy<'_>; 5] = [
     ("west", "ingress", "10.2.0.22", INGRESS),
 ];
 
-/// A text in one of the resources, its replacement, and a part of the blocking difference. Without a
-/// replacement, the resource is deleted.
-const PLANTED: [(&str, Option<&str>, &str); 21] = [
-    (
-        "kuma.io/zone: east",
-        None,
-        "now allows default/admin+default/web",
-    ),
-    (
-        "kuma.io/zone: east",
-        Some("kuma.io/zone: east-2"),
-        "now allows default/admin+default/web",
-    ),
-    (
-        "targetRef: {kind: MeshService, name: bank}",
-        None,
-        "now allows default/orders",
-    ),
-    ("name: allow-all", None, "now denies"),
-    (
-        "type: builtin",
-        Some("type: builtin, mode: PERMISSIVE"),
-        "from none (needs TLS)",
-    ),
-    ("name: login", None, "filter lua disappears"),
-    (
-        "edge-5c75xw87847wvc4c",
-        Some("other"),
-        "filter lua disappears",
-    ),
-    ("hunter2", Some("other"), "filter lua has other settings"),
-    ("AddFirst", Some("AddLast"), "runs in another order"),
-    ("num: 100", None, "filter local_ratelimit disappears"),
-    (
-        "num: 200",
-        Some("num: 900"),
-        "filter local_ratelimit has other settings",
-    ),
-    (
-        "remove: [x-user]",
-        Some("remove: [x-other]"),
-        "removal of request header x-user disappears",
-    ),
-    ("name: admin}]", Some("name: web}]"), "to 10.1.0.21:7001"),
-    ("weight: 10}", Some("weight: 30}"), "75.00%"),
-    (
-        "type: Exact",
-        Some("type: PathPrefix"),
-        "from none (status 404)",
-    ),
-    (
-        ", headers: [{name: x-role, value: staff}]",
-        Some(""),
-        "from none (status 404)",
-    ),
-    ("/v1", Some("/v2"), "as /v2"),
-    ("new.test", Some("other.test"), "other.test"),
-    ("value: /pay", None, "(TLS bank{mesh=default}) to zone west"),
-    ("10.9.0.2", Some("10.9.0.3"), "to 10.9.0.3:7105"),
-    (
-        "hostname: shop.test",
-        Some("hostname: '*.test'"),
-        "from none (closed)",
-    ),
-];
-
 async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
     let kuma = KumaInstallation::start(site, RESOURCES, &PROXIES, false).await;
     site.until("kumactl get meshtrafficpermissions | grep deny-admin")
@@ -104,18 +38,21 @@ async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
     kuma
 }
 
-/// Checks that the command exits with 3, and returns whether a blocking difference contains `expected`.
-async fn finds(site: &KumaSite, flags: &str, expected: &str) -> Result<(), String> {
-    let command = format!("{COMPARE} {flags} -o json > out.json; echo $?; cat out.json");
-    let output = site.runner.run(&command).await;
+/// Checks that the command exits with 3 for a difference with `expected`, and returns the IDs of all.
+async fn assert_blocks(site: &KumaSite, flags: &str, expected: &str) -> Vec<String> {
+    let output = site
+        .runner
+        .run(&format!("{COMPARE} {flags} -o json; test $? = 3"))
+        .await;
     assert!(!output.contains("hunter2"), "{output}");
-    let (code, report) = output.split_once('\n').unwrap();
-    let report: Value = serde_json::from_str(report).unwrap_or_default();
-    let blocking = report["blocking"].to_string();
-    let is_found = code == "3" && blocking.contains(expected);
-    is_found
-        .then_some(())
-        .ok_or_else(|| format!("{expected}: exit code {code}: {blocking}"))
+    let report: Value = serde_json::from_str(&output).unwrap();
+    assert!(
+        report["blocking"].to_string().contains(expected),
+        "{output}"
+    );
+    let rows = report["blocking"].as_array().unwrap().iter();
+    rows.map(|row| row["id"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -143,24 +80,20 @@ async fn compare(site: &mut KumaSite) {
         .await;
     site.until(&is_equal("", 5)).await;
 
-    let mut missed = Vec::new();
-    for (from, to, expected) in PLANTED {
-        let mut documents = RESOURCES.split("---\n");
-        let original = documents.find(|document| document.contains(from)).unwrap();
-        site.write("original.yaml", original);
-        site.write("planted.yaml", &original.replace(from, to.unwrap_or(from)));
-        let verb = if to.is_some() { "apply" } else { "delete" };
-        site.runner
-            .run(&format!("torii {verb} -f planted.yaml"))
-            .await;
-        missed.extend(finds(site, "", expected).await.err());
-        site.runner.run("torii apply -f original.yaml").await;
-    }
-    record_results(&[
-        ("planted_differences", PLANTED.len()),
-        ("planted_differences_missed", missed.len()),
-    ]);
-    assert!(missed.is_empty(), "{missed:#?}");
+    Box::pin(planted::assert_none_missed(site, RESOURCES, COMPARE)).await;
+
+    // An accepted difference hides no other.
+    site.runner.run("torii delete meshproxypatch login").await;
+    let accept = format!(
+        "--accept {}",
+        assert_blocks(site, "", "lua").await.join(",")
+    );
+    site.runner.run(&is_equal(&accept, 5)).await;
+    site.runner
+        .run("torii delete meshtrafficpermission orders")
+        .await;
+    assert_blocks(site, &accept, "now allows").await;
+    site.runner.run("torii apply -f global.yaml").await;
     println!("{}", site.runner.run(COMPARE).await);
 
     // Once Torii has the zone, its own Deny counts only if it was imported.
@@ -169,12 +102,10 @@ async fn compare(site: &mut KumaSite) {
     site.until(&format!("torii get meshtrafficpermission allow-all {zone}"))
         .await;
     for flags in ["", zone] {
-        finds(site, flags, "now allows").await.unwrap();
+        assert_blocks(site, flags, "now allows").await;
     }
     site.runner
-        .run(&format!(
-            "torii migrate --from http://localhost:5681 --skip-comparison {zone}"
-        ))
+        .run("torii context add-zones && torii migrate --from http://localhost:5681 --context east")
         .await;
     site.until(&is_equal(zone, 3)).await;
     site.until(&is_equal("", 5)).await;
@@ -185,7 +116,8 @@ async fn compare(site: &mut KumaSite) {
         .run(&format!("{COMPARE} 2>&1; echo exit $?"))
         .await;
     assert!(
-        output.contains("west/default/west-orders: failed to read") && output.ends_with("exit 1\n"),
+        output.contains("west/default/west-orders: configuration could not be compared")
+            && output.ends_with("exit 1\n"),
         "{output}"
     );
 }

@@ -105,6 +105,27 @@ spec:
         - matches: [{path: {type: PathPrefix, value: /pay}}]
           default: {backendRefs: [{kind: MeshService, name: bank}]}
 ---
+type: MeshTimeout
+mesh: default
+name: web
+spec:
+  targetRef: {kind: MeshSubset, tags: {kuma.io/service: web}}
+  to: [{targetRef: {kind: Mesh}, default: {connectionTimeout: 7s, idleTimeout: 70s, http: {requestTimeout: 21s, streamIdleTimeout: 44s}}}]
+---
+type: MeshRetry
+mesh: default
+name: web
+spec:
+  targetRef: {kind: MeshSubset, tags: {kuma.io/service: web}}
+  to: [{targetRef: {kind: Mesh}, default: {http: {numRetries: 2, perTryTimeout: 3s, retryOn: ['503']}}}]
+---
+type: MeshCircuitBreaker
+mesh: default
+name: web
+spec:
+  targetRef: {kind: MeshSubset, tags: {kuma.io/service: web}}
+  to: [{targetRef: {kind: Mesh}, default: {connectionLimits: {maxConnections: 300, maxRequests: 400}}}]
+---
 # Written in east.
 type: MeshTrafficPermission
 mesh: default

@@ -167,7 +167,7 @@ async fn check_bad_input(site: &mut KumaSite) {
     )
     .await;
     let complete = check(&format!("{export} --include-admin"));
-    site.fails(&complete, 1, "east-stopped: could not be compared")
+    site.fails(&complete, 1, "east-stopped.*could not be compared")
         .await;
     let delete = format!("{kumactl} delete dataplane east-stopped");
     site.runner.run(&delete).await;

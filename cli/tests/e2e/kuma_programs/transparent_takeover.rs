@@ -95,7 +95,10 @@ async fn take_over(site: &mut KumaSite) {
     let add_vips =
         section(PAGE, "Transparent proxies").replace("db.example.com/kuma", "127.0.0.1/postgres");
     site.runner.run_markdown(PAGE, &add_vips).await;
-    site.until(check).await;
+    // Torii has created this mesh, and Kuma ignores its Timeout and Retry for lack of a TrafficRoute.
+    site.fails(check, 1, "timeout changes from 0s to 15s").await;
+    let accept = "grep -E 'route.action.(timeout|idleTimeout|retryPolicy) ' failure.txt | grep -o -e '--accept [0-9a-f]*' | sort -u";
+    site.runner.run(&format!("{check} $({accept})")).await;
     site.runner
         .run("torii generate zone-token --zone east > east.token")
         .await;
