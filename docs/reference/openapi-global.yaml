@@ -19746,6 +19746,47 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  "/torii/zones/{name}/kuma/forget":
+    post:
+      tags:
+      - Cluster
+      summary: Stops waiting for proxies of the Kuma zone that a Torii zone has replaced.
+      operationId: forgetKumaProxies
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ForgetProxiesRequest"
+        required: true
+      responses:
+        "200":
+          description: Those of the proxies that were missing.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: string
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The Zone does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /traffic-logs:
     get:
       tags:
@@ -21553,6 +21594,21 @@ components:
           format: int32
           description: The cluster version that is now in effect.
           minimum: 0
+    ForgetProxiesRequest:
+      type: object
+      description: The proxies of a former Kuma zone that will not come back.
+      properties:
+        proxies:
+          type: array
+          items:
+            type: string
+          description: Each is `MESH/NAME`, `ZoneIngress/NAME` or `ZoneEgress/NAME`.
+          default: []
+        all:
+          type: boolean
+          description: Whether to forget all that are still missing.
+          default: false
+      additionalProperties: false
     RestoreCommitRequest:
       type: object
       description: Request that commits a restore after all parts have been uploaded.

@@ -1,4 +1,4 @@
-//! REST routes with which an operator reviews and adopts a held Kuma zone.
+//! REST routes with which an operator reviews and adopts a held Kuma zone, and takes it over.
 
 use std::sync::Arc;
 
@@ -6,8 +6,12 @@ use axum::{Extension, Json};
 use serde_json::{Map, Value};
 use torii_api::inspect::InsightSnapshot as _;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect};
-use torii_api_types::adoption::{AdoptionChange, AdoptionEffect, ZoneAdoption};
+use torii_api_types::adoption::{
+    AdoptionChange, AdoptionEffect, ForgetProxiesRequest, ZoneAdoption,
+};
 use torii_auth::rbac::Action;
+use torii_resource::ResourceKey;
+use torii_resource::kinds::Zone;
 use torii_runtime::blocking_pool;
 use utoipa_axum::routes;
 
@@ -20,6 +24,7 @@ pub(crate) fn routes() -> Routes {
         .route(Action::ReadStatus, || routes!(review_zone))
         .route(Action::AcceptZone, || routes!(adopt_zone))
         .route(Action::AcceptZone, || routes!(get_kuma_settings))
+        .route(Action::AcceptZone, || routes!(forget_proxies))
 }
 
 /// Shows what a held Kuma zone would lose if it received the resources of this control plane.
@@ -80,6 +85,32 @@ async fn get_kuma_settings(
     zones::kuma_settings(&view, &name)
         .map(Json)
         .ok_or_else(|| Problem::not_found("No Kuma zone of this name has sent readable settings"))
+}
+
+/// Stops waiting for proxies of the Kuma zone that a Torii zone has replaced.
+#[utoipa::path(
+    post, path = "/torii/zones/{name}/kuma/forget", operation_id = "forgetKumaProxies", tag = "Cluster",
+    request_body = ForgetProxiesRequest,
+    responses(
+        (status = 200, description = "Those of the proxies that were missing.", body = [String]),
+        (status = 404, description = "The Zone does not exist."),
+    ),
+)]
+async fn forget_proxies(
+    Extension(state): Extension<Arc<GlobalRouteState>>,
+    UrlPath(name): UrlPath<String>,
+    request: AuthenticatedRequest,
+) -> Result<Json<Vec<String>>, Problem> {
+    request.require(Action::AcceptZone)?;
+    let proxies: ForgetProxiesRequest = serde_json::from_slice(&request.body)
+        .map_err(|error| Problem::bad_request(error.to_string()))?;
+    let view = state.store.linearizable().await?;
+    if view.get(&ResourceKey::of::<Zone>("", &name)).is_none() {
+        return Err(Problem::not_found("Zone not found"));
+    }
+    let by = request.identity.to_string();
+    let forgotten = zones::takeover::forget(&state.store, &name, &proxies, &by).await?;
+    Ok(Json(forgotten))
 }
 
 async fn review(state: &GlobalRouteState, name: &str) -> Result<ZoneAdoption, Problem> {

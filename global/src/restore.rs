@@ -67,13 +67,14 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
-/// mesh placements, the VIP leases, the token records, the zones' revocations and a grace period
+/// takeovers, the mesh placements, the VIP leases, the token records, the zones' revocations and a grace period
 /// that is set.
 pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
     let zones = zones::zone_type_keys(view).chain(zones::placement_keys(view));
     let keys = ca_rotation::ca_resource_keys()
         .into_iter()
         .chain(zones)
+        .chain(zones::takeover::keys(view))
         .chain(vips::lease_keys(view));
     let period = view.get(&grace_period::key());
     keys.chain(token_records::record_keys(view))

@@ -273,6 +273,10 @@ pub async fn run(
     tasks.spawn_loop("peer status", watcher);
     let cleanup = shared.clone().forget_deleted_zones(store.clone());
     tasks.spawn_loop("zone status cleanup", cleanup);
+    tasks.spawn_loop(
+        "takeovers",
+        zones::takeover::run(store.clone(), shared.clone()),
+    );
 
     let cluster = node_dir.cluster.cluster_id.clone();
     let backups =

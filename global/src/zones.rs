@@ -35,6 +35,7 @@ mod status_stream;
 mod strip_keys;
 mod sync_limit;
 mod sync_service;
+pub(crate) mod takeover;
 mod traffic_stream;
 mod view_index;
 mod zone_to_global;

@@ -87,8 +87,27 @@ pub(crate) struct KdsClientStatus {
     pub(crate) rejected: BTreeMap<KindName, String>,
     /// Why the last zone-to-global stream ended. Cleared when a new one opens.
     pub(crate) upload_error: String,
-    /// Whether the zone replaces a Kuma zone, and does not have that zone's resources yet.
-    pub(crate) awaits_import: bool,
+    pub(crate) kuma_import: KumaImport,
+}
+
+/// Whether the zone replaces a Kuma zone, and does not have that zone's resources yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KumaImport {
+    /// The initial sync will tell.
+    Unknown,
+    /// The zone waits for `torii migrate take-over`.
+    Awaited,
+    /// The global control plane holds the zone, which runs without `--kuma-cert-file`.
+    LacksCertificate,
+    /// The zone has the resources, or needs none.
+    #[default]
+    Settled,
+}
+
+impl KumaImport {
+    pub(crate) const fn is_held(self) -> bool {
+        matches!(self, Self::Awaited | Self::LacksCertificate)
+    }
 }
 
 impl KdsClientStatus {
@@ -113,12 +132,19 @@ impl KdsClientStatus {
     /// Returns the problems with syncing in either direction.
     pub(crate) fn problems(&self, zone: &str) -> impl Iterator<Item = Problem> {
         let zone = ResourceKey::of::<kinds::Zone>("", zone);
-        let awaits_import = self.awaits_import.then(|| {
+        let awaits_import = self.kuma_import.is_held().then(|| {
             let reason = format!(
                 "the zone serves no proxies and sends nothing to other zones until it has the resources of the Kuma zone: run `torii migrate take-over {0} -f FILE --context {0}`",
                 zone.name
             );
             problem(ProblemCode::TakeoverPending, &zone, Severity::Error, "", reason)
+        });
+        let lacks_certificate = (self.kuma_import == KumaImport::LacksCertificate).then(|| {
+            let reason = format!(
+                "restart zone {0} with --kuma-cert-file and --kuma-key-file, or the chart's controlPlane.replaceKuma, because the proxies of the Kuma zone trust no other certificate. To start without those proxies, run `torii migrate forget {0} --all`",
+                zone.name
+            );
+            problem(ProblemCode::KumaCertificateMissing, &zone, Severity::Error, "", reason)
         });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {
@@ -156,7 +182,10 @@ impl KdsClientStatus {
                 reason,
             )
         });
-        let zone = awaits_import.into_iter().chain(upload_error);
+        let zone = lacks_certificate
+            .into_iter()
+            .chain(awaits_import)
+            .chain(upload_error);
         zone.chain(clock_skew).chain(conflicts).chain(rejected)
     }
 }
@@ -322,7 +351,9 @@ impl KdsClient {
     pub(crate) async fn wait_for_import(&self) {
         let mut status = self.status.subscribe();
         // Cannot fail, because `self` holds the sender.
-        let _ = status.wait_for(|status| !status.awaits_import).await;
+        let _ = status
+            .wait_for(|status| status.kuma_import == KumaImport::Settled)
+            .await;
     }
 
     /// Records a disconnect and its cause. Returns whether the zone was connected.

@@ -338,7 +338,7 @@ impl Components {
             } else {
                 "this node of the zone has no quorum".to_owned()
             },
-            awaits_import: config.kuma_certificate.is_some(),
+            kuma_import: kuma_import::state(config, &store.view()),
             ..KdsClientStatus::default()
         };
         tasks.spawn_loop("traffic counters", traffic.clone().run());

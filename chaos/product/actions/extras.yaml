@@ -104,6 +104,7 @@ commands:
     - {command: zone members transfer-leader, arguments: west-7, at: west, codes: [0, 1]}
     - {command: zone accept-global, at: west, codes: [0, 1]}
     - {command: migrate, arguments: "--from=https://10.1.9.2:5681", codes: [1]}
+    - {command: migrate forget, arguments: west default/gone, codes: [0, 1]}
     - {command: migrate take-over, arguments: west --file=$DIR/resources/base.yaml, codes: [1, 3]}
     - {command: login, arguments: --device, codes: [1]}
     - {command: logout, host: replica, codes: [1]}

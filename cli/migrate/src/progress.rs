@@ -1,13 +1,16 @@
 //! Derives where a migration stands, and its next step, from the status of the global control plane.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 use torii_api_types::status::{
-    ProblemCode, ProxyState, ReportedProxy, ReportedZone, Status, ZoneKind,
+    ProblemCode, ProxyState, ReportedProxy, ReportedZone, Status, ZoneKind, product_version,
 };
 use torii_client::sanitize;
 use torii_client::table::TextTable;
 use torii_client::terminal::TextStyle;
+use torii_index::ProxyId;
 
 use super::check_version;
 
@@ -37,6 +40,8 @@ struct ZoneProgress {
     kuma_dp: Option<Vec<String>>,
     /// The proxies that have not acknowledged their configuration.
     waiting: Vec<String>,
+    /// The proxies of the Kuma zone that have not moved, each with the reason and the time left.
+    missing: BTreeMap<String, String>,
     /// Why the zone is at this stage. Empty if there is nothing to add.
     reason: String,
 }
@@ -90,7 +95,11 @@ impl MigrationProgress {
     pub fn render(&self, color: bool) -> String {
         let headers = ["ZONE", "PRODUCT", "VERSION", "STAGE", "KUMA-DP", "REASON"];
         let mut table = TextTable::new(&headers, color);
+        let mut missing = TextTable::new(&["MISSING", "ZONE", "REASON"], color);
         for zone in &self.zones {
+            for (proxy, reason) in &zone.missing {
+                missing.plain_row([proxy, &zone.name, reason].map(String::as_str));
+            }
             let on_kuma_dp = match (&zone.kuma_dp, zone.product) {
                 (Some(proxies), _) => proxies.len().to_string(),
                 (None, ZoneKind::Kuma) => "all".to_owned(),
@@ -119,7 +128,7 @@ impl MigrationProgress {
         let zones = if table.is_empty() {
             "No zone has connected.".to_owned()
         } else {
-            table.render()
+            format!("{}\n{}", table.render(), missing.render_unless_empty())
         };
         format!(
             "The global control plane {global}.\n\n{}\n\nNext: {}",
@@ -137,6 +146,14 @@ impl ZoneProgress {
         };
         let has = |code: ProblemCode| zone.problems.iter().find(|problem| problem.code == code);
         let waiting = ids(|proxy| proxy.state != ProxyState::Acknowledged);
+        let mut missing = BTreeMap::new();
+        for problem in &zone.problems {
+            if problem.code == ProblemCode::ProxyNotMoved
+                && let Some(id) = problem.resource.as_ref().and_then(ProxyId::from_key)
+            {
+                missing.insert(id.to_string(), problem.reason.clone());
+            }
+        }
         let is_kuma = zone.kind == ZoneKind::Kuma;
         let (stage, reason) = if zone.connected != Some(true) {
             (Stage::Disconnected, zone.disconnect_reason.clone())
@@ -148,8 +165,13 @@ impl ZoneProgress {
                 Ok(()) if zone.fence_reason.is_empty() => (Stage::Adopted, String::new()),
                 Ok(()) => (Stage::Held, String::new()),
             }
+        } else if let Some(problem) = has(ProblemCode::KumaCertificateMissing) {
+            (Stage::Importing, problem.reason.clone())
         } else if has(ProblemCode::TakeoverPending).is_some() {
             (Stage::Importing, String::new())
+        } else if !missing.is_empty() {
+            let reason = format!("waits for {} of Kuma's proxies", missing.len());
+            (Stage::Reconnecting, reason)
         } else if let Some(first) = waiting.first() {
             let (count, total) = (waiting.len(), zone.proxies.len());
             let reason = format!("{count} of {total} proxies are not in sync, such as {first}");
@@ -164,10 +186,11 @@ impl ZoneProgress {
         Self {
             name: zone.name.clone(),
             product: zone.kind,
-            version: zone.version.clone(),
+            version: product_version(&zone.version).to_owned(),
             stage,
             kuma_dp: zone.reports_proxies().then_some(kuma_dp),
             waiting,
+            missing,
             reason,
         }
     }
@@ -181,6 +204,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             "two control planes claim the name {name}; stop every instance of the one that you are replacing"
         ),
         Stage::Unsupported => format!("run Kuma 2.x in zone {name}"),
+        Stage::Importing if !zone.reason.is_empty() => zone.reason.clone(),
         Stage::Importing => {
             format!("run `torii migrate take-over {name} -f {name}.yaml --context {name}`")
         }
@@ -199,7 +223,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             )
         }
         Stage::Reconnecting => format!(
-            "wait for the proxies of zone {name}, which reconnect within 30 seconds; `torii status` has the reason for each"
+            "wait for the proxies of zone {name}, which try to connect every 30 seconds, and keep Kuma for the way back; `torii status` has the reason for each"
         ),
         Stage::Adopted => format!(
             "export zone {name} with `{} > {name}.yaml` or, on Kubernetes, with `kubectl get` as the guide shows, and run `torii migrate take-over {name} -f {name}.yaml --check`. If that passes, stop its kuma-cp",
@@ -310,5 +334,19 @@ mod tests {
         let progress = progress(true, vec![east]);
         assert!(progress.complete);
         assert!(progress.next.contains("processes (1)"), "{progress:#?}");
+    }
+
+    #[test]
+    fn zone_has_not_moved_while_a_proxy_of_kuma_is_missing() {
+        let key = ProxyId::ingress("in").key();
+        let problem = ReportedProblem::error(ProblemCode::ProxyNotMoved, "wrong token").about(&key);
+        let east = zone("east", ZoneKind::Torii, |zone| zone.problems.push(problem));
+        let progress = progress(true, vec![east]);
+        assert_eq!(progress.zones[0].stage, Stage::Reconnecting);
+        let table = progress.render(false);
+        assert!(
+            table.contains("ZoneIngress/in  east  wrong token"),
+            "{table}"
+        );
     }
 }

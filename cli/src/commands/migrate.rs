@@ -2,6 +2,7 @@
 
 mod compare;
 mod comparison;
+mod forget;
 pub(super) mod kuma_api;
 mod status;
 mod take_over;
@@ -109,6 +110,7 @@ pub(crate) struct Migrate {
 #[derive(Debug, Subcommand)]
 enum MigrateSubcommand {
     Compare(compare::CompareProxies),
+    Forget(forget::ForgetProxies),
     Status(status::ShowProgress),
     TakeOver(take_over::TakeOverZone),
     Verify(verify::VerifyMigration),
@@ -125,6 +127,7 @@ impl Migrate {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             Some(MigrateSubcommand::Compare(compare)) => return compare.run(terminal).await,
+            Some(MigrateSubcommand::Forget(forget)) => return forget.run(terminal).await,
             Some(MigrateSubcommand::Status(status)) => return status.run(terminal).await,
             Some(MigrateSubcommand::TakeOver(take_over)) => return take_over.run(terminal).await,
             Some(MigrateSubcommand::Verify(verify)) => return verify.run(terminal).await,

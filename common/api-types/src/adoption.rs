@@ -1,8 +1,12 @@
-//! The review of a Kuma zone that is held because it comes from another control plane.
+//! The review of a Kuma zone that is held because it comes from another control plane, and its takeover.
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use torii_proto::kuma::system::v1alpha1::Config as ConfigSpec;
+use torii_resource::kinds::{Config, TAKEOVER_CONFIG_PREFIX};
+use torii_resource::{Resource, ResourceKey};
 use utoipa::ToSchema;
 
 /// What happens when a held Kuma zone replaces its resources with those of this control plane.
@@ -54,4 +58,48 @@ pub enum AdoptionEffect {
     Removed,
     /// Protection is lost, or may be.
     Weakened,
+}
+
+/// What the global control plane tells a Torii zone that has taken the name of a Kuma zone with
+/// proxies (decision 056).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZoneTakeover {
+    /// When Torii took the name.
+    pub since: Timestamp,
+    /// Whether the zone must wait for `torii migrate take-over`, unless that has just run.
+    pub held: bool,
+}
+
+impl ZoneTakeover {
+    /// Returns the key of the Config that stores the takeover of `zone`.
+    pub fn key(zone: &str) -> ResourceKey {
+        ResourceKey::of::<Config>("", &format!("{TAKEOVER_CONFIG_PREFIX}{zone}"))
+    }
+
+    /// Decodes that Config. One that cannot be read holds the zone, and is older than every token.
+    pub fn from_resource(resource: &Resource) -> Self {
+        let spec = resource.decode::<Config>().unwrap_or_default();
+        serde_json::from_str(&spec.config).unwrap_or(Self {
+            since: Timestamp::MIN,
+            held: true,
+        })
+    }
+
+    /// Returns the Config that stores this as the takeover of `zone`.
+    pub fn to_resource(self, zone: &str) -> Resource {
+        let spec = ConfigSpec {
+            config: serde_json::json!(self).to_string(),
+        };
+        Resource::new::<Config>("", &Self::key(zone).name, &spec)
+    }
+}
+
+/// The proxies of a former Kuma zone that will not come back.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ForgetProxiesRequest {
+    /// Each is `MESH/NAME`, `ZoneIngress/NAME` or `ZoneEgress/NAME`.
+    pub proxies: Vec<String>,
+    /// Whether to forget all that are still missing.
+    pub all: bool,
 }

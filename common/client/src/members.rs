@@ -1,7 +1,7 @@
 //! REST calls for global control plane membership.
 
 use http::Method;
-use torii_api_types::adoption::ZoneAdoption;
+use torii_api_types::adoption::{ForgetProxiesRequest, ZoneAdoption};
 use torii_api_types::members::{
     FinalizeUpgradeResponse, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse,
     MemberList, RemoveMemberResponse,
@@ -110,5 +110,19 @@ impl RestClient {
     pub async fn kuma_settings(&self, zone: &str) -> Result<serde_json::Value, ClientError> {
         let path = format!("/torii/zones/{}/kuma", encode_segment(zone));
         self.call(HttpRequest::get(path)).await
+    }
+
+    /// Stops waiting for proxies of the Kuma zone that `zone` has replaced. Returns those that were missing.
+    ///
+    /// # Errors
+    /// Fails if the zone does not exist.
+    pub async fn forget_kuma_proxies(
+        &self,
+        zone: &str,
+        request: &ForgetProxiesRequest,
+    ) -> Result<Vec<String>, ClientError> {
+        let path = format!("/torii/zones/{}/kuma/forget", encode_segment(zone));
+        self.call(HttpRequest::idempotent_post(path).json(request)?)
+            .await
     }
 }

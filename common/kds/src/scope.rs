@@ -17,8 +17,8 @@ use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
 use torii_resource::gateway_api::{self, SourceMeta};
 use torii_resource::kinds::{
-    DRAIN_CONFIG_PREFIX, TOKEN_GRACE_PERIOD_CONFIG, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX,
-    ZONE_REVOCATIONS_CONFIG_PREFIX,
+    DRAIN_CONFIG_PREFIX, TAKEOVER_CONFIG_PREFIX, TOKEN_GRACE_PERIOD_CONFIG, TRUST_BUNDLE_CONFIG,
+    VIP_CONFIG_PREFIX, ZONE_REVOCATIONS_CONFIG_PREFIX,
 };
 use torii_resource::meta::label;
 use torii_resource::namespace::{NAMESPACES_LABEL, is_producer_policy};
@@ -389,6 +389,7 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
             name if name.starts_with(VIP_CONFIG_PREFIX) => variant.is_torii(),
             name if name.starts_with(DRAIN_CONFIG_PREFIX) => variant.is_torii(),
             name if name.starts_with(ZONE_REVOCATIONS_CONFIG_PREFIX) => variant.is_torii(),
+            name if name.starts_with(TAKEOVER_CONFIG_PREFIX) => variant.is_torii(),
             name => name == CLUSTER_ID_CONFIG,
         },
         "GlobalSecret" => {

@@ -61,8 +61,8 @@ mod zone_ingress;
 pub use access_role::{AccessRole, AccessRoleBinding};
 pub use circuit_breaker::CircuitBreaker;
 pub use config::{
-    Config, DRAIN_CONFIG_PREFIX, TOKEN_GRACE_PERIOD_CONFIG, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX,
-    ZONE_REVOCATIONS_CONFIG_PREFIX,
+    Config, DRAIN_CONFIG_PREFIX, TAKEOVER_CONFIG_PREFIX, TOKEN_GRACE_PERIOD_CONFIG,
+    TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX, ZONE_REVOCATIONS_CONFIG_PREFIX,
 };
 pub use dataplane::Dataplane;
 pub use external_service::ExternalService;

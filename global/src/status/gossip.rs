@@ -190,6 +190,7 @@ impl SharedStatus {
         let mut zones = self.zones(names.map(|zone| zone.key.name.as_str()));
         for zone in &mut zones {
             crate::zones::report_hold(view, zone);
+            crate::zones::takeover::report(view, zone, clock::now());
         }
         zones
     }

@@ -12,7 +12,7 @@ use torii_kds::scope::SyncOrigin;
 use torii_kds::{WireKey, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_resource::kinds::Dataplane;
-use torii_resource::{Kind as _, KindName};
+use torii_resource::{Kind as _, KindName, ResourceKey};
 use torii_status_proto::status::v1::ProxyReport;
 
 use super::hold;
@@ -23,6 +23,14 @@ use super::state::KdsServerState;
 const MAX_PROXIES: usize = 2_500;
 /// Maximum number of insights to keep for a zone.
 const MAX_INSIGHTS: usize = 100_000;
+
+/// Returns the ID under which the proxy with this resource is reported.
+pub(super) fn proxy_id(key: &ResourceKey) -> String {
+    match key.mesh.as_str() {
+        "" => format!("{}/{}", key.kind, key.name),
+        mesh => format!("{mesh}/{}", key.name),
+    }
+}
 
 /// The proxies of one Kuma zone, as of one stream.
 pub(super) struct KumaProxies<'a> {
@@ -100,10 +108,7 @@ impl<'a> KumaProxies<'a> {
     fn apply_insights(&mut self, kind: InsightKind, response: &DeltaDiscoveryResponse) {
         let id = |key: &WireKey| {
             let key = self.origin.stored_key(&KindName::new(kind.proxy_kind), key);
-            match key.mesh.as_str() {
-                "" => format!("{}/{}", key.kind, key.name),
-                mesh => format!("{mesh}/{}", key.name),
-            }
+            proxy_id(&key)
         };
         for name in &response.removed_resources {
             self.reports.remove(&id(&WireKey::parse(name)));

@@ -10,6 +10,7 @@ use tonic::Status;
 use torii_kds::scope::Variant;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, ResourceKey};
+use torii_runtime::clock;
 use torii_store::{
     AdminOperation, Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store,
     View,
@@ -17,7 +18,7 @@ use torii_store::{
 
 use super::authn::AuthenticatedZone;
 use super::state::KdsServerState;
-use super::{hold, kuma_keys};
+use super::{hold, kuma_keys, takeover};
 
 /// Kind of the records. It is not in the kind registry, so the records appear in backups and the
 /// audit log but not in any API.
@@ -68,14 +69,33 @@ pub(super) async fn admit(
     if was_torii(&zones.store.view(), zone) {
         return Ok(());
     }
+    let recorded = record_torii(zones, zone).await;
+    recorded.map_err(|error| Status::unavailable(error.to_string()))
+}
+
+/// Records a Torii zone, and in the same revision what it takes over from a Kuma zone.
+async fn record_torii(zones: &KdsServerState, zone: &str) -> Result<(), StoreError> {
+    // This node may not have the last proxies that Kuma sent.
+    let view = zones.store.linearizable().await?;
+    if was_torii(&view, zone) {
+        return Ok(());
+    }
+    let mut changes = Vec::new();
+    if hold::state(&view, zone).is_some() {
+        let reported = zones
+            .shared
+            .zones(std::iter::once(zone))
+            .into_iter()
+            .find(|reported| reported.name == zone)
+            .unwrap_or_default();
+        changes = takeover::begin(&view, zone, &reported.kuma_proxies, clock::now());
+    }
     let put = Op::Put {
         labels: [].into(),
         spec: Bytes::new(),
         created: None,
     };
-    write_record(&zones.store, zone, put, &format!("zone {zone}"))
-        .await
-        .map_err(|error| Status::unavailable(error.to_string()))
+    write_record(&zones.store, zone, put, changes, &format!("zone {zone}")).await
 }
 
 /// Checks that a zone may connect without identifying as a Torii zone, and registers it for a hold.
@@ -91,6 +111,9 @@ pub(super) async fn admit_kuma(
     let view = zones.store.linearizable().await;
     let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
     if !was_torii(&view, zone) {
+        takeover::cancel(&zones.store, zone)
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         kuma_keys::ensure_rsa(&zones.store, &zones.keys, zone).await?;
         return hold::register(&zones.store, zone).await;
     }
@@ -108,17 +131,24 @@ pub(crate) async fn accept_kuma(store: &Store, zone: &str, by: &str) -> Result<(
     // Write the audit record first, so that the approval cannot take effect without one.
     let operation = AdminOperation::new(by, "KumaZone", zone, Outcome::Created);
     store.record_audit(operation).await?;
-    write_record(store, zone, Op::Delete, by).await
+    write_record(store, zone, Op::Delete, Vec::new(), by).await
 }
 
-async fn write_record(store: &Store, zone: &str, op: Op, by: &str) -> Result<(), StoreError> {
-    let change = Change {
+/// Writes the record of a zone together with `changes`.
+async fn write_record(
+    store: &Store,
+    zone: &str,
+    op: Op,
+    mut changes: Vec<Change>,
+    by: &str,
+) -> Result<(), StoreError> {
+    changes.push(Change {
         key: record_key(zone),
         expect: KeyPrecondition::Any,
         op,
-    };
+    });
     let proposal = Proposal {
-        changes: vec![change],
+        changes,
         by: by.to_owned(),
         ..Proposal::default()
     };

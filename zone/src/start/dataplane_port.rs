@@ -37,8 +37,9 @@ impl Components {
     ) -> Router {
         let kds_client = self.kds_client.clone();
         let config = kds_client.config;
-        let may_lack_state =
-            !replica::has_synced(&kds_client.store.view()) || config.kuma_certificate.is_some();
+        let may_lack_state = !replica::has_synced(&kds_client.store.view())
+            || config.kuma_certificate.is_some()
+            || kds_client.status.borrow().kuma_import.is_held();
         let admission = ProxyAdmission {
             api: self.api(shutdown),
             store: kds_client.store,

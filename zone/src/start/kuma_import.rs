@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use torii_api::resources::system_change;
+use torii_api_types::adoption::ZoneTakeover;
 use torii_index::ProxyId;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::GlobalSecret;
@@ -14,7 +15,8 @@ use torii_runtime::{Blocker, Readiness, TaskRule, Tasks};
 use torii_store::{Error as StoreError, Proposal, View};
 use torii_vip::InheritedVips;
 
-use crate::kds_client::KdsClient;
+use crate::config::ZoneConfig;
+use crate::kds_client::{KdsClient, KumaImport};
 use crate::storage::replica;
 
 /// Name of the GlobalSecret that is written with the Kuma zone's resources, and ends the hold. As
@@ -26,17 +28,32 @@ pub(super) const BLOCKER: &str = "Kuma import";
 /// Keeps a proposal below the store's size limit.
 const MAX_RECORDS_PER_PROPOSAL: usize = 5_000;
 
-/// Starts the hold, if the zone replaces a Kuma zone.
+/// Returns whether the zone needs an import, regardless of whether it has had one.
+pub(super) fn state(config: &ZoneConfig, view: &View) -> KumaImport {
+    let takeover = view.get(&ZoneTakeover::key(&config.name));
+    if config.kuma_certificate.is_some() {
+        KumaImport::Awaited
+    } else if takeover.is_some_and(|stored| ZoneTakeover::from_resource(stored).held) {
+        KumaImport::LacksCertificate
+    } else if replica::has_synced(view) {
+        KumaImport::Settled
+    } else {
+        KumaImport::Unknown
+    }
+}
+
+/// Starts the hold, if the zone may replace a Kuma zone.
 pub(super) fn spawn(tasks: &Tasks, kds_client: &KdsClient, readiness: &Readiness) {
-    if kds_client.config.kuma_certificate.is_none() {
+    let import = kds_client.status.borrow().kuma_import;
+    if import == KumaImport::Settled {
         return;
     }
     let blocker = readiness.register(BLOCKER);
-    if kds_client.config.kuma_token_socket.is_some() {
-        // `torii-kube` writes the resources of a cluster, and only to a zone that is ready.
-        blocker.clear();
-    } else {
+    // `torii-kube` writes the resources of a cluster, and only to a zone that is ready.
+    if import == KumaImport::Awaited && kds_client.config.kuma_token_socket.is_none() {
         blocker.block("the zone is waiting for `torii migrate take-over`");
+    } else {
+        blocker.clear();
     }
     tasks.spawn(BLOCKER, TaskRule::LOOP, hold(kds_client.clone(), blocker));
 }
@@ -45,32 +62,59 @@ async fn hold(kds_client: KdsClient, blocker: Blocker) -> Result<(), StoreError>
     let store = &kds_client.store;
     let key = ResourceKey::of::<GlobalSecret>("", KUMA_IMPORT_SECRET);
     let mut progress = kds_client.engine.progress();
-    // The engine must have read the import before it renders for the first proxy.
-    let imported = progress.wait_for(|progress| {
-        let view = store.view();
-        let secret = view.get(&key);
-        secret.is_some_and(|secret| secret.created.revision <= progress.local_revision)
-    });
-    if imported.await.is_ok() {
-        for plan in [registrations, inherit_vips] {
-            // A node that does not lead leaves these to the one that does.
-            if let Err(error) = store.update(BLOCKER, |view| (plan(view), ())).await
-                && store.is_leader()
-            {
-                return Err(error);
-            }
+    let mut kds_status = kds_client.status.subscribe();
+    loop {
+        let is_connected = !kds_status.borrow_and_update().connected_to.is_empty();
+        let indexed = progress.borrow_and_update().local_revision;
+        let mut import = state(&kds_client.config, &store.view());
+        // The engine must have read the import before it renders for the first proxy.
+        let is_imported = store
+            .view()
+            .get(&key)
+            .is_some_and(|secret| secret.created.revision <= indexed);
+        if import.is_held() && is_imported {
+            complete_import(&kds_client).await?;
+            blocker.clear();
+            import = KumaImport::Settled;
+        } else if import == KumaImport::Unknown && is_connected {
+            // A Kuma global control plane without meshes leaves no trace of its sync.
+            import = KumaImport::Settled;
         }
-        let revision = store.view().revision();
-        // Fails only while the zone stops.
-        let _ = progress
-            .wait_for(|progress| progress.local_revision >= revision)
-            .await;
-        blocker.clear();
-        kds_client
-            .status
-            .send_modify(|status| status.awaits_import = false);
+        kds_client.status.send_if_modified(|status| {
+            std::mem::replace(&mut status.kuma_import, import) != import
+        });
+        if import == KumaImport::Settled {
+            break;
+        }
+        let changed = tokio::select! {
+            changed = progress.changed() => changed,
+            changed = kds_status.changed() => changed,
+        };
+        if changed.is_err() {
+            break;
+        }
     }
     std::future::pending().await
+}
+
+/// Writes what the REST API cannot, and waits until the engine has read it.
+async fn complete_import(kds_client: &KdsClient) -> Result<(), StoreError> {
+    let store = &kds_client.store;
+    for plan in [registrations, inherit_vips] {
+        // A node that does not lead leaves these to the one that does.
+        if let Err(error) = store.update(BLOCKER, |view| (plan(view), ())).await
+            && store.is_leader()
+        {
+            return Err(error);
+        }
+    }
+    let revision = store.view().revision();
+    let mut progress = kds_client.engine.progress();
+    // Fails only while the zone stops.
+    let _ = progress
+        .wait_for(|progress| progress.local_revision >= revision)
+        .await;
+    Ok(())
 }
 
 /// Returns the records of the imported proxies that had registered themselves, so that they are

@@ -15,7 +15,7 @@ use torii_api_types::maintenance::AWAITS_CLUSTER_FILE;
 use torii_runtime::Readiness;
 
 use super::kuma_import;
-use crate::kds_client::{KdsClient, KdsClientStatus};
+use crate::kds_client::{KdsClient, KdsClientStatus, KumaImport};
 
 /// A node without a leader serves proxies for this many seconds, and then pauses.
 const SERVING_SECONDS: u64 = 20;
@@ -62,13 +62,15 @@ pub(super) fn refuse_until_ready(
     status: tokio::sync::watch::Receiver<KdsClientStatus>,
 ) -> Router {
     streams.layer(middleware::from_fn(move |request: Request, next: Next| {
-        let (blockers, awaits_import) = (readiness.status(), status.borrow().awaits_import);
+        let blockers = readiness.status();
+        let import = status.borrow().kuma_import;
         async move {
-            let reason = if blockers.is_empty() && !awaits_import {
+            let reason = if blockers.is_empty() && import == KumaImport::Settled {
                 return next.run(request).await;
-            } else if blockers
-                .iter()
-                .all(|(name, _)| name == kuma_import::BLOCKER)
+            } else if import.is_held()
+                && blockers
+                    .iter()
+                    .all(|(name, _)| name == kuma_import::BLOCKER)
             {
                 "the zone is waiting for the resources of the Kuma zone that it replaces"
             } else {

@@ -1,7 +1,8 @@
 //! `torii migrate status`.
 
 use clap::Args;
-use torii_api_types::status::ControlPlaneRole;
+use torii_api_types::status::{ControlPlaneRole, Status};
+use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 use torii_migrate::progress::MigrationProgress;
 use torii_resource::Kind as _;
@@ -42,13 +43,7 @@ pub(super) struct ShowProgress {
 impl ShowProgress {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let status = client.status().await?;
-        if status.role != ControlPlaneRole::Global {
-            return Err(Failure::Usage(format!(
-                "the context is that of zone {}; select the global control plane with --context",
-                status.name
-            )));
-        }
+        let status = global_status(&client).await?;
         let meshes = client.list(&Mesh::DESCRIPTOR, None).await?;
         let progress = MigrationProgress::new(&status, &meshes);
         match self.output {
@@ -61,4 +56,16 @@ impl ShowProgress {
             Exit::Success
         })
     }
+}
+
+/// Returns the status of the control plane, or fails if it is that of a zone.
+pub(super) async fn global_status(client: &RestClient) -> Result<Status, Failure> {
+    let status = client.status().await?;
+    if status.role != ControlPlaneRole::Global {
+        return Err(Failure::Usage(format!(
+            "the context is that of zone {}; select the global control plane with --context",
+            status.name
+        )));
+    }
+    Ok(status)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use torii_api_types::status::ControlPlaneRole;
+use torii_api_types::status::{ControlPlaneRole, ProblemCode};
 use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, RestClient};
 use torii_migrate::options::{ImportOptions, StoredResources};
@@ -207,6 +207,11 @@ impl TakeOverZone {
             return Err(Failure::Usage(format!(
                 "the context is not that of the Torii zone {zone}; select it with --context"
             )));
+        }
+        for problem in &status.problems {
+            if problem.code == ProblemCode::KumaCertificateMissing {
+                self.refuse(std::slice::from_ref(&problem.reason))?;
+            }
         }
         if client.list(&Mesh::DESCRIPTOR, None).await?.is_empty() {
             return Err(Failure::Other(format!(

@@ -140,6 +140,11 @@ async fn check_write_that_differs_in_kuma(site: &KumaSite) {
     site.runner.run("torii delete -f spiffe.yaml --wait").await;
 }
 
+/// A control plane for east without the flags of a takeover.
+const SECOND_ZONE: &str = "torii zone run --name east --address 10.1.0.10 --token-file east.token --data-dir second \
+                  --context-file second.context --diagnostics-port 6880 \
+                  --global-address grpcs://10.0.0.11:5685 --global-ca-file torii-ca.crt";
+
 /// Checks what `take-over --check` refuses, and that a second control plane for east is rejected.
 async fn check_bad_input(site: &mut KumaSite) {
     let kumactl = "kumactl --config-file east.kumactl";
@@ -172,14 +177,24 @@ async fn check_bad_input(site: &mut KumaSite) {
     let delete = format!("{kumactl} delete dataplane east-stopped");
     site.runner.run(&delete).await;
 
-    let second = "torii zone run --name east --address 10.1.0.10 --token-file east.token --data-dir second \
-                  --context-file second.context --diagnostics-port 6880 \
-                  --global-address grpcs://10.0.0.11:5685 --global-ca-file torii-ca.crt";
-    site.runner.start(second).await;
+    site.runner.start(SECOND_ZONE).await;
     let both = "contested .* that runs Kuma is connected, and the zone at 10.1.0.10 is rejected";
     wait_for_status(site, both).await;
     site.runner
         .run("! torii get mesh default --config-file second.context")
+        .await;
+    site.runner.terminate("second.context").await;
+}
+
+/// Checks that the global control plane holds a zone that was started without Kuma's certificate.
+async fn check_hold_without_flags(site: &mut KumaSite) {
+    site.runner.start(SECOND_ZONE).await;
+    wait_for_status(site, "Next: restart zone east with --kuma-cert-file").await;
+    wait_for_status(site, "^default/east-web .* stops in ").await;
+    let import = "torii migrate take-over east -f east.yaml --config-file second.context";
+    site.fails(import, 1, "restart zone east").await;
+    site.runner
+        .run("torii get zoneingresses | grep east-ingress")
         .await;
     site.runner.terminate("second.context").await;
 }
@@ -211,6 +226,9 @@ async fn take_over(site: &mut KumaSite, zone: &str, tries_bad_input: bool) -> us
     }
     site.runner.terminate(&format!("=kuma-{zone} ")).await;
     wait_for_status(site, &format!("Next: .*zone run --name {zone} ")).await;
+    if tries_bad_input {
+        Box::pin(check_hold_without_flags(site)).await;
+    }
     commands += run_step(site, "2.", zone).await;
     wait_for_status(site, &format!("Next: .*take-over {zone} .* --context")).await;
     site.until(&format!("torii get mesh default --context {zone}"))

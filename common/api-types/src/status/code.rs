@@ -94,6 +94,10 @@ problem_codes! {
         DiffersInKumaZone,
         /// A zone that replaces a Kuma zone serves no proxies until it has that zone's resources.
         TakeoverPending,
+        /// A zone that replaces a Kuma zone lacks the only certificate that the running proxies trust.
+        KumaCertificateMissing,
+        /// A proxy of a Kuma zone has yet to acknowledge a configuration of the zone that replaces it.
+        ProxyNotMoved,
         /// Some proxies serve the candidate of a rollout in place of a stored resource.
         RolloutInProgress,
     }

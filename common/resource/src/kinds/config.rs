@@ -16,6 +16,8 @@ pub const DRAIN_CONFIG_PREFIX: &str = "torii-drain-";
 pub const TOKEN_GRACE_PERIOD_CONFIG: &str = "torii-token-grace-period";
 /// Name prefix of the Configs that each list the tokens that one zone has revoked. Its name follows.
 pub const ZONE_REVOCATIONS_CONFIG_PREFIX: &str = "torii-revoked-in-";
+/// Name prefix of the Configs that each tell a zone that it replaces a Kuma zone. Its name follows.
+pub const TAKEOVER_CONFIG_PREFIX: &str = "torii-takeover-";
 
 /// The `Config` kind.
 #[derive(Clone, Copy, Debug)]

@@ -9,6 +9,7 @@ mod message_limits;
 mod queries;
 mod reports;
 mod resume;
+mod takeover;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -654,6 +654,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Global,
+        Method::POST,
+        "/torii/zones/{name}/kuma/forget",
+        Action::AcceptZone,
+    ),
+    (
+        ServedBy::Global,
         Method::GET,
         "/torii/zones/{name}/kuma",
         Action::AcceptZone,
