@@ -32,7 +32,7 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::attestation::AttestationTokens;
-use crate::proxies::authn::AuthenticatedProxy;
+use crate::proxies::authn::{AuthenticatedProxy, TokenRules};
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::rejections::RejectedProxies;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
@@ -340,8 +340,14 @@ pub(crate) fn authenticated_proxy(name: &str, token: &str) -> AuthenticatedProxy
     let ring = KeyRing::from_resources([&key]);
     let token = ProxyToken::verify(token, "east", &ring, clock::now()).unwrap();
     let dataplane = parse_resource(&gateway(name, "edge"), &id(name)).unwrap();
-    AuthenticatedProxy::authorize(&token, &id(name), &dataplane.spec, &dataplane.labels, true)
-        .unwrap()
+    AuthenticatedProxy::authorize(
+        &token,
+        &id(name),
+        &dataplane.spec,
+        &dataplane.labels,
+        TokenRules::NameOnly,
+    )
+    .unwrap()
 }
 
 fn sign<C: Claims>(claims: &C) -> String {

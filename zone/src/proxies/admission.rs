@@ -3,6 +3,7 @@
 
 mod served_config;
 mod stream_authz;
+mod takeover;
 mod write;
 
 use std::time::Duration;
@@ -361,7 +362,7 @@ impl ProxyAdmission {
                 id.key()
             ))
         })?;
-        AuthenticatedProxy::authorize_stored(token, id, stored, view, self.allow_name_only_tokens)
+        AuthenticatedProxy::authorize_stored(token, id, stored, view, self.token_rules(token))
             .map_err(|reason| auth_error_status(id, &reason))
     }
 
@@ -378,7 +379,7 @@ impl ProxyAdmission {
             resource,
             &self.api.mode,
             &self.view(),
-            self.allow_name_only_tokens,
+            self.token_rules(token),
         )
         .map_err(|reason| auth_error_status(id, &reason))
     }

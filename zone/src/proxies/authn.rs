@@ -25,7 +25,18 @@ pub(crate) struct AuthenticatedProxy {
     id: ProxyId,
     token: ProxyToken,
     principal: Principal,
-    allow_name_only: bool,
+    rules: TokenRules,
+}
+
+/// What a dataplane token allows beyond what it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TokenRules {
+    /// Nothing.
+    Strict,
+    /// If it has no proxy type, what Kuma allows, except for the tags of a builtin gateway.
+    NameOnly,
+    /// What Kuma allows, which does not include the keys of a Gateway.
+    Kuma,
 }
 
 /// Why a token does not authorize a proxy.
@@ -86,13 +97,12 @@ fn wrong_token_kind(id: &ProxyId) -> TokenError {
 }
 
 /// Checks what Kuma does not: that a token is good for no more than it names. `self_registered` is
-/// whether a proxy submitted the Dataplane. `allow_name_only` restores Kuma's rules for tokens
-/// without a proxy type, except for the tags of a builtin gateway.
+/// whether a proxy submitted the Dataplane.
 fn check_privileges(
     claims: &DataplaneClaims,
     dataplane: &Dataplane,
     self_registered: bool,
-    allow_name_only: bool,
+    rules: TokenRules,
 ) -> Result<(), TokenError> {
     let is_builtin = DataplaneRole::of(dataplane) == DataplaneRole::BuiltinGateway;
     // This tag gives a proxy the keys of a Gateway, so permission to write a Dataplane is not enough.
@@ -103,7 +113,10 @@ fn check_privileges(
         let tag = GATEWAY_TAG.to_owned();
         return Err(TokenError::UnlistedTag { tag });
     }
-    if allow_name_only && claims.is_untyped() {
+    if rules == TokenRules::Kuma {
+        return Ok(());
+    }
+    if rules == TokenRules::NameOnly && claims.is_untyped() {
         return if is_builtin && claims.tags.contains_key(SERVICE) {
             claims.check_least_privilege(dataplane)
         } else {
@@ -155,8 +168,7 @@ fn wildcard_gateway<'a>(view: &'a View, mesh: &'a str, tags: &Tags) -> Option<&'
 }
 
 impl AuthenticatedProxy {
-    /// Checks a verified token against a proxy's Dataplane alone. `allow_name_only` accepts tokens
-    /// from Kuma that name no service.
+    /// Checks a verified token against a proxy's Dataplane alone.
     ///
     /// # Errors
     /// Fails if the token does not match the Dataplane or does not permit ADS.
@@ -165,7 +177,7 @@ impl AuthenticatedProxy {
         id: &ProxyId,
         spec: &Bytes,
         labels: &CompactMap,
-        allow_name_only: bool,
+        rules: TokenRules,
     ) -> Result<Self, ProxyAuthError> {
         let principal = match token {
             ProxyToken::Dataplane(token) if !id.is_zone_proxy() => {
@@ -175,7 +187,7 @@ impl AuthenticatedProxy {
                 if self_registered {
                     check_namespace(token.claims(), labels)?;
                 }
-                check_privileges(token.claims(), &dataplane, self_registered, allow_name_only)?;
+                check_privileges(token.claims(), &dataplane, self_registered, rules)?;
                 principal
             }
             ProxyToken::Zone(token) if id.is_zone_proxy() => {
@@ -188,7 +200,7 @@ impl AuthenticatedProxy {
             id: id.clone(),
             token: token.clone(),
             principal,
-            allow_name_only,
+            rules,
         })
     }
 
@@ -201,9 +213,9 @@ impl AuthenticatedProxy {
         id: &ProxyId,
         stored: &Resource,
         view: &View,
-        allow_name_only: bool,
+        rules: TokenRules,
     ) -> Result<Self, ProxyAuthError> {
-        let proxy = Self::authorize(token, id, &stored.spec, &stored.labels, allow_name_only)?;
+        let proxy = Self::authorize(token, id, &stored.spec, &stored.labels, rules)?;
         proxy.check_gateway_selection(&stored.spec, view)?;
         Ok(proxy)
     }
@@ -218,7 +230,7 @@ impl AuthenticatedProxy {
         resource: &ParsedResource,
         mode: &Mode,
         view: &View,
-        allow_name_only: bool,
+        rules: TokenRules,
     ) -> Result<Self, ProxyAuthError> {
         // Check the Dataplane as it will be stored: with the zone tag and the registration label.
         let context = AdmissionContext {
@@ -234,7 +246,7 @@ impl AuthenticatedProxy {
             .into();
         let mut labels = resource.labels.clone();
         labels.insert(label::REGISTERED, "true");
-        let proxy = Self::authorize(token, id, &spec, &labels, allow_name_only)?;
+        let proxy = Self::authorize(token, id, &spec, &labels, rules)?;
         proxy.check_gateway_selection(&spec, view)?;
         Ok(proxy)
     }
@@ -247,7 +259,7 @@ impl AuthenticatedProxy {
     /// A token without a proxy type may have been issued for a sidecar. It can therefore serve only
     /// a MeshGateway that names its service, which shows that the service is a gateway.
     fn check_gateway_selection(&self, spec: &Bytes, view: &View) -> Result<(), ProxyAuthError> {
-        if !self.has_untyped_token() {
+        if !self.has_untyped_token() || self.rules == TokenRules::Kuma {
             return Ok(());
         }
         let dataplane = Dataplane::decode(spec.clone())?;
@@ -279,6 +291,6 @@ impl AuthenticatedProxy {
     /// # Errors
     /// Fails if the token no longer authorizes the proxy.
     pub(crate) fn reauthorize(&self, stored: &Resource, view: &View) -> Result<(), ProxyAuthError> {
-        Self::authorize_stored(&self.token, &self.id, stored, view, self.allow_name_only).map(drop)
+        Self::authorize_stored(&self.token, &self.id, stored, view, self.rules).map(drop)
     }
 }

@@ -14,7 +14,7 @@ pub(super) const RULES: &[DifferenceRule] = &[
     (
         &["Mesh"],
         |_| true,
-        "dataplane tokens must name the proxy's service and tags, unless the zone runs with --name-only-dataplane-tokens",
+        "dataplane tokens must name the proxy's service and tags, unless they are older than the takeover of their zone, or the zone runs with --name-only-dataplane-tokens",
     ),
     (
         &["Mesh"],

@@ -122,6 +122,7 @@ impl ProxyAdmission {
         served: Option<&ServedConfig>,
     ) {
         let Some(ServedConfig { current_at, .. }) = served else {
+            self.report_kuma_rejection(id, reason);
             return self.record_rejection(id, reason);
         };
         let age = match clock::now().duration_since(*current_at).as_hours() {

@@ -2,6 +2,7 @@
 
 mod deregistration;
 mod ingress;
+mod takeover;
 mod without_writes;
 
 use std::sync::Arc;

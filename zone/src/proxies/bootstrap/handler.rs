@@ -368,7 +368,7 @@ impl Bootstrap {
                 &id,
                 stored,
                 &view,
-                self.admission.allow_name_only_tokens,
+                self.admission.token_rules(token),
             );
             (stored.spec.clone(), stored.labels.clone(), authorized)
         } else {
@@ -389,7 +389,7 @@ impl Bootstrap {
                 &resource,
                 &self.admission.api.mode,
                 &view,
-                self.admission.allow_name_only_tokens,
+                self.admission.token_rules(token),
             );
             (admitted.spec, admitted.labels, authorized)
         };
