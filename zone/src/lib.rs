@@ -33,6 +33,7 @@ pub use cluster::{ZoneClusterError, force_new_cluster};
 pub use cross_zone::vip_cidr::ZoneVipCidrError;
 pub use metrics::describe as describe_metrics;
 pub use pki::identity::{IdentityError, ZoneAdminCredentials};
+pub use proxies::admission::KUMA_BATCHES_SECRET;
 pub use proxies::bootstrap::AgentRedirection;
 pub use start::{KUMA_IMPORT_SECRET, ZoneStartError, run};
 pub use storage::local_state::LocalStateError;

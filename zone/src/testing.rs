@@ -30,7 +30,7 @@ use crate::cross_zone::ingress::AdvertisedServices;
 use crate::engine::Engine;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
-use crate::proxies::admission::{ProxyAdmission, parse_resource};
+use crate::proxies::admission::{ProxyAdmission, RestartedProxies, parse_resource};
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::authn::{AuthenticatedProxy, TokenRules};
 use crate::proxies::grace_period::DisconnectTracker;
@@ -105,6 +105,7 @@ impl TestZone {
             status_table: ProxyStatusTable::new(),
             grace_period: Duration::ZERO,
             name_release_timeout: Duration::from_millis(50),
+            restarted: RestartedProxies::default(),
             allow_name_only_tokens: true,
             shutdown: Shutdown::new(),
             disconnects: DisconnectTracker::default(),

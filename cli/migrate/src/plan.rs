@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 use similar::TextDiff;
 use torii_client::BatchResponse;
@@ -13,6 +14,7 @@ use torii_resource::json_kind::UNKNOWN_FIELD;
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
 use torii_resource::{Mode, ResourceKey, registry};
+use torii_zone::{KUMA_BATCHES_SECRET, KUMA_IMPORT_SECRET};
 
 use super::imported::{self, ImportedResource};
 use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
@@ -118,11 +120,36 @@ impl<'a> ImportPlan<'a> {
 
     /// Adds the secret that lets a zone serve the proxies of the Kuma zone that it replaces.
     pub fn add_release(&mut self, export: &[KumaDocument]) -> Result<(), String> {
-        let release = takeover::release(export, &self.options.mode)?;
-        let reason = "lets the zone serve its proxies".to_owned();
-        self.added.insert(release.key().clone(), reason);
-        self.resources.push(release);
+        let vips = json!(takeover::vips::collect(export)?);
+        self.add_record(KUMA_IMPORT_SECRET, &vips, "lets the zone serve its proxies");
         Ok(())
+    }
+
+    /// Makes the proxies of `export` move in `count` batches from `now`, and warns that their
+    /// connections end.
+    pub fn add_batches(&mut self, export: &[KumaDocument], count: u32, now: Timestamp) {
+        let delays = takeover::batches::plan(export, count, now, &mut self.report);
+        if !delays.is_empty() {
+            self.add_record(
+                KUMA_BATCHES_SECRET,
+                &json!(delays),
+                "says when each proxy moves",
+            );
+        }
+    }
+
+    /// Adds a GlobalSecret with state of the migration.
+    fn add_record(&mut self, name: &str, data: &Value, reason: &str) {
+        let key = ResourceKey::new("GlobalSecret", "", name);
+        let mut document = imported::secret(&key, data.to_string().as_bytes());
+        if self.options.mode != Mode::Global {
+            document["labels"] = json!({label::ORIGIN: ORIGIN_ZONE});
+        }
+        match ImportedResource::new(document, &self.options.mode) {
+            Ok(record) => self.resources.push(record),
+            Err(error) => self.report.add(MigrationStatus::Invalid, &key, error),
+        }
+        self.added.insert(key, reason.to_owned());
     }
 
     /// Removes the resources that the control plane rejects, given as pairs of a resource and a reason.

@@ -1,7 +1,8 @@
 //! Decides whether a Torii zone can take over the running proxies of a Kuma zone.
 
+pub(crate) mod batches;
 mod kubernetes;
-mod vips;
+pub(crate) mod vips;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -9,13 +10,13 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use torii_index::ProxyId;
+use torii_resource::ResourceKey;
 use torii_resource::kinds::KubernetesService;
-use torii_resource::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL, ORIGIN_ZONE};
+use torii_resource::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL};
 use torii_resource::meta::label;
-use torii_resource::{Mode, ResourceKey};
-use torii_zone::{AgentRedirection, KUMA_IMPORT_SECRET};
+use torii_zone::AgentRedirection;
 
-use super::imported::{ImportedResource, secret};
+use super::imported::ImportedResource;
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::text;
@@ -184,15 +185,6 @@ pub fn adjust_copies(copies: &mut [KumaDocument], zone: &str, imported: &[Value]
             copy.value["networking"]["outbound"] = json!([]);
         }
     }
-}
-
-/// Returns the secret that ends the zone's wait for the import, and gives it the VIPs in `export`.
-pub(super) fn release(export: &[KumaDocument], mode: &Mode) -> Result<ImportedResource, String> {
-    let key = ResourceKey::new("GlobalSecret", "", KUMA_IMPORT_SECRET);
-    let vips = json!(vips::collect(export)?).to_string();
-    let mut document = secret(&key, vips.as_bytes());
-    document["labels"] = json!({label::ORIGIN: ORIGIN_ZONE});
-    ImportedResource::new(document, mode)
 }
 
 /// Reports the imported MeshServices that have the name of one in another zone. The import makes

@@ -48,6 +48,9 @@ use crate::{engine, proxies::unready, storage::replica};
 
 pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
 use stream_authz::name_taken_status;
+use takeover::Batches;
+pub use takeover::KUMA_BATCHES_SECRET;
+pub(crate) use takeover::RestartedProxies;
 
 /// Maximum registration attempts when the Dataplane is modified concurrently.
 const MAX_REGISTRATION_ATTEMPTS: usize = 8;
@@ -80,6 +83,7 @@ pub(crate) struct ProxyAdmission {
     pub(crate) attestation_tokens: AttestationTokens,
     /// Proxies that were rejected and have no row in status.
     pub(crate) rejections: RejectedProxies,
+    pub(crate) restarted: RestartedProxies,
 }
 
 impl std::fmt::Debug for ProxyAdmission {
@@ -200,6 +204,7 @@ impl ProxyAdmission {
         // Check before any lookup or parsing, so that the response does not reveal whether the
         // proxy exists.
         check_token_subject(&token, &id).map_err(|error| auth_error_status(&id, &error.into()))?;
+        self.check_batch(&id)?;
         let submitted = self.parse_submitted(&id, first.metadata.as_ref()).await?;
         let instance = ProxyInstanceId::from_metadata(first.metadata.as_ref());
         if self.snapshots.conflict(&id, &instance).is_some()
@@ -496,9 +501,10 @@ impl ProxyAdmission {
     /// Starts a grace period for every self-registered proxy at startup, so that those that never
     /// reconnect are deregistered.
     pub(crate) fn start_grace_periods(&self) {
+        let batches = Batches::load(&self.view());
         for id in replica::registered(&self.view()) {
-            self.disconnects
-                .begin(id, RECONNECT_WINDOW.max(self.grace_period));
+            let grace = RECONNECT_WINDOW.max(self.grace_period) + batches.wait(&id);
+            self.disconnects.begin(id, grace);
         }
     }
 }

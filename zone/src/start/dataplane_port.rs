@@ -19,7 +19,7 @@ use crate::health::endpoint_health::LrsService;
 use crate::health::hds::HdsService;
 use crate::pki::identity::ZoneIdentity;
 use crate::proxies::admin_stream::AdminStreamService;
-use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
+use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission, RestartedProxies};
 use crate::proxies::bootstrap::{self, Bootstrap};
 use crate::proxies::stream_quota::stream_quota;
 use crate::proxies::token_exchange::TokenExchange;
@@ -49,6 +49,7 @@ impl Components {
             status_table: self.status_table.clone(),
             grace_period: config.deregistration_delay,
             name_release_timeout: NAME_RELEASE_TIMEOUT,
+            restarted: RestartedProxies::default(),
             allow_name_only_tokens: config.name_only_dataplane_tokens,
             shutdown: shutdown.clone(),
             disconnects: self.disconnects.clone(),

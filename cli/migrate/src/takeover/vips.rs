@@ -16,7 +16,7 @@ use crate::{items, text};
 ///
 /// # Errors
 /// Fails if a VIP is not an IPv4 address, or a table of VIPs has an unknown format.
-pub(super) fn collect(documents: &[KumaDocument]) -> Result<InheritedVips, String> {
+pub(crate) fn collect(documents: &[KumaDocument]) -> Result<InheritedVips, String> {
     let mut vips = InheritedVips::default();
     for document in documents {
         let found = match table_mesh(document) {

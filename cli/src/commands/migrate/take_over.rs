@@ -16,6 +16,7 @@ use torii_migrate::takeover;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Mode, ResourceKey};
+use torii_runtime::clock;
 use torii_zone::KUMA_IMPORT_SECRET;
 
 use super::comparison::{AcceptFlags, Comparison};
@@ -56,6 +57,10 @@ pub(super) struct TakeOverZone {
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: PathBuf,
 
+    /// Move the proxies in this many batches, one minute apart. Each loses its open connections
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=120))]
+    batches: u32,
+
     /// Only check the export, and compare the proxies. Use the context of the global control plane
     #[arg(long)]
     check: bool,
@@ -86,7 +91,8 @@ impl TakeOverZone {
         };
         if self.check {
             let stored = StoredResources::new();
-            let plan = ImportPlan::new(&documents, &stored, &options);
+            let mut plan = ImportPlan::new(&documents, &stored, &options);
+            plan.add_batches(&documents, self.batches, clock::now());
             return Box::pin(self.check(&documents, plan, terminal)).await;
         }
 
@@ -114,6 +120,7 @@ impl TakeOverZone {
         }
         let mut plan = ImportPlan::new(imported, &stored, &options);
         plan.add_release(&documents).map_err(Failure::Other)?;
+        plan.add_batches(&documents, self.batches, clock::now());
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
         let mut report = plan.into_report(&preview, None);

@@ -404,6 +404,7 @@ impl Bootstrap {
                 }
             }
         })?;
+        self.admission.record_bootstrap(&id);
         if let Some(mesh) = mesh {
             membership::check(&id.key(), &labels, &spec, &mesh.spec).map_err(|violations| {
                 let reason = format!("{}: {violations}", id.key());

@@ -2,12 +2,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tonic::Code;
-use torii_api::resources::system_change::create;
+use torii_api::resources::system_change::{create, create_secret};
 use torii_api_types::adoption::ZoneTakeover;
+use torii_resource::ResourceKey;
 use torii_runtime::clock;
 
 use super::{admit, apply_text, call, register};
-use crate::testing::{TestZone, service_token, tags_token, token, token_issued_at};
+use crate::KUMA_BATCHES_SECRET;
+use crate::testing::{TestZone, id, service_token, tags_token, token, token_issued_at};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const WEB: &str = "{type: Dataplane, mesh: default, name: web, networking: {address: 10.0.0.1, \
@@ -60,5 +62,20 @@ async fn takeover_of_another_zone_gives_no_rights() {
     let zone = after_takeover("west", clock::now() + MINUTE).await;
     let admitted = register(&zone, "gw", &token("gw"), "edge").await;
     assert_eq!(admitted.err(), Some(Code::Unauthenticated));
+    zone.shutdown().await;
+}
+
+#[tokio::test]
+async fn proxy_waits_for_its_batch_unless_it_restarts() {
+    let zone = TestZone::synced().await;
+    let key = ResourceKey::new("GlobalSecret", "", KUMA_BATCHES_SECRET);
+    zone.commit(vec![create_secret(key, r#"{"default/late": 3600}"#)], None)
+        .await;
+    let token = service_token("edge");
+    assert!(register(&zone, "early", &token, "edge").await.is_ok());
+    let late = register(&zone, "late", &token, "edge").await;
+    assert_eq!(late.err(), Some(Code::Unavailable));
+    zone.admission.record_bootstrap(&id("late"));
+    assert!(register(&zone, "late", &token, "edge").await.is_ok());
     zone.shutdown().await;
 }
