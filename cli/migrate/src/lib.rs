@@ -22,6 +22,7 @@ pub mod progress;
 pub mod report;
 pub mod requests;
 pub mod settings;
+pub mod single_zone;
 pub mod source;
 pub mod takeover;
 

@@ -1,5 +1,7 @@
 //! Decides which of Kuma's documents belong on the control plane that is being imported into.
 
+use std::collections::BTreeSet;
+
 use torii_auth::TokenFamily;
 use torii_auth::keys::KeySecretRole;
 use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
@@ -20,11 +22,16 @@ const ZONE_GENERATORS: [&str; 2] = [
 /// Returns whether the documents come from a Kuma with a global control plane. A single zone labels
 /// everything as its own, although in Torii most of it belongs on the global control plane.
 pub(super) fn is_multi_zone(documents: &[KumaDocument]) -> bool {
-    documents.iter().any(|document| {
-        document.is_copy()
-            || document.kind() == "Zone"
-            || document.label(label::ORIGIN) == Some(ORIGIN_GLOBAL)
-    })
+    // A single zone lists itself too, and several inputs may repeat it.
+    let zones: BTreeSet<_> = documents
+        .iter()
+        .filter(|document| document.kind() == "Zone")
+        .map(|zone| &zone.key)
+        .collect();
+    zones.len() > 1
+        || documents.iter().any(|document| {
+            document.is_copy() || document.label(label::ORIGIN) == Some(ORIGIN_GLOBAL)
+        })
 }
 
 /// Returns why a document is not imported, or `None` if it is.

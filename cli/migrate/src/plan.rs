@@ -20,7 +20,7 @@ use super::imported::{self, ImportedResource};
 use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
-use super::{credentials, differences, missing, ownership, takeover};
+use super::{credentials, differences, missing, ownership, single_zone, takeover};
 
 /// An import that has not been written.
 pub struct ImportPlan<'a> {
@@ -45,7 +45,7 @@ impl<'a> ImportPlan<'a> {
             documents,
             stored,
             options,
-            is_multi_zone: ownership::is_multi_zone(documents),
+            is_multi_zone: options.is_takeover || ownership::is_multi_zone(documents),
             resources: Vec::new(),
             added: BTreeMap::new(),
             report: MigrationReport::default(),
@@ -135,6 +135,17 @@ impl<'a> ImportPlan<'a> {
                 &json!(delays),
                 "says when each proxy moves",
             );
+        }
+    }
+
+    /// Records at the global control plane which services a single zone runs. Does nothing in other imports.
+    pub fn add_single_zone_services(&mut self) {
+        if self.is_multi_zone || self.options.mode != Mode::Global {
+            return;
+        }
+        for (mesh, services) in single_zone::services(self.documents, self.options) {
+            let reason = "the services that `torii migrate status` waits for";
+            self.add_record(&single_zone::record_name(mesh), &json!(services), reason);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Derives where a migration stands, and its next step, from the status of the global control plane.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,18 +12,24 @@ use torii_client::table::TextTable;
 use torii_client::terminal::TextStyle;
 use torii_index::ProxyId;
 
-use super::check_version;
+use super::{check_version, single_zone};
 
 const IMPORT: &str = "import Kuma's resources with `torii migrate --from URL`";
 const CONNECT: &str = "allow each Kuma zone with --kds-unauthenticated-zone, set its KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS to this control plane, and restart it";
+const START_ZONE: &str = "start a Torii zone with `torii zone run`";
+const SINGLE_ZONE_DONE: &str =
+    "move the load balancer to Torii's gateways, and then stop Kuma's proxies and control plane";
 const DONE: &str = "stop Kuma's global control plane, and remove --kds-unauthenticated-zone once you no longer need the way back";
 
 /// The state of a migration.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct MigrationProgress {
     /// Whether the global control plane has a mesh from Kuma.
     imported: bool,
     zones: Vec<ZoneProgress>,
+    /// The services of a single-zone Kuma that have no proxy in Torii, as `MESH/SERVICE`.
+    missing_services: BTreeSet<String>,
     /// Whether every zone runs Torii and serves its proxies. They may still run under `kuma-dp`.
     pub complete: bool,
     next: String,
@@ -64,29 +70,47 @@ enum Stage {
     Reconnecting,
     /// Runs Kuma, and syncs from Torii.
     Adopted,
+    /// Runs Torii, which has no proxy at all, or none for a service of a single-zone Kuma.
+    Incomplete,
     /// Runs Torii, and serves its proxies.
     Moved,
 }
 
 impl MigrationProgress {
-    /// `meshes` are in Universal format.
-    pub fn new(status: &Status, meshes: &[Value]) -> Self {
+    /// `meshes` are in Universal format. `services` are those that the import of a single zone recorded.
+    pub fn new(status: &Status, meshes: &[Value], services: BTreeSet<String>) -> Self {
         // The import gives each mesh this setting.
         let imported = meshes
             .iter()
             .any(|mesh| mesh["skipCreatingInitialPolicies"] == json!(["*"]));
-        let zones: Vec<_> = status.zones.iter().map(ZoneProgress::new).collect();
+        let is_single_zone = !services.is_empty();
+        let missing_services = single_zone::missing(services, status);
+        let has_proxies = status.zones.iter().any(|zone| !zone.proxies.is_empty());
+        let mut zones: Vec<_> = status.zones.iter().map(ZoneProgress::new).collect();
+        for zone in &mut zones {
+            if zone.stage == Stage::Moved && (!has_proxies || !missing_services.is_empty()) {
+                zone.stage = Stage::Incomplete;
+            }
+        }
         let first = zones.iter().min_by_key(|zone| zone.stage);
         let next = match first {
+            None if is_single_zone => START_ZONE.to_owned(),
+            Some(zone) if is_single_zone && zone.stage == Stage::Moved => {
+                SINGLE_ZONE_DONE.to_owned()
+            }
+            Some(zone) if is_single_zone => next_step(zone, &zones),
             None if imported => CONNECT.to_owned(),
             None => IMPORT.to_owned(),
-            Some(zone) if zone.stage == Stage::Held && !imported => IMPORT.to_owned(),
+            Some(zone) if matches!(zone.stage, Stage::Held | Stage::Incomplete) && !imported => {
+                IMPORT.to_owned()
+            }
             Some(zone) => next_step(zone, &zones),
         };
         Self {
             imported,
             complete: first.is_some_and(|zone| zone.stage == Stage::Moved),
             next,
+            missing_services,
             zones,
         }
     }
@@ -118,6 +142,13 @@ impl MigrationProgress {
                 (stage.as_str(), Some(style)),
                 (on_kuma_dp.as_str(), None),
                 (zone.reason.as_str(), None),
+            ]);
+        }
+        for service in &self.missing_services {
+            missing.plain_row([
+                service.as_str(),
+                "",
+                "this service of Kuma has no proxy in Torii",
             ]);
         }
         let global = if self.imported {
@@ -229,6 +260,9 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             "export zone {name} with `{} > {name}.yaml` or, on Kubernetes, with `kubectl get` as the guide shows, and run `torii migrate take-over {name} -f {name}.yaml --check`. If that passes, stop its kuma-cp",
             super::takeover::EXPORT
         ),
+        Stage::Incomplete => format!(
+            "run `torii migrate --from URL --context {name} --zone KUMA_ZONE` if you have not, and start a proxy for each of Kuma's services and gateways in zone {name}"
+        ),
         Stage::Moved => {
             let left = zones.iter().filter_map(|zone| zone.kuma_dp.as_ref());
             match left.map(Vec::len).sum::<usize>() {
@@ -266,7 +300,7 @@ mod tests {
             zones,
             ..Status::default()
         };
-        MigrationProgress::new(&status, &[mesh])
+        MigrationProgress::new(&status, &[mesh], BTreeSet::new())
     }
 
     #[test]
@@ -348,5 +382,27 @@ mod tests {
             table.contains("ZoneIngress/in  east  wrong token"),
             "{table}"
         );
+    }
+
+    #[test]
+    fn single_zone_has_moved_once_each_service_has_a_proxy() {
+        let east = zone("east", ZoneKind::Torii, |_| ());
+        assert!(!progress(true, vec![east.clone()]).complete);
+        let services = BTreeSet::from(["m/edge", "m/web"].map(str::to_owned));
+        let check = |status: &Status| MigrationProgress::new(status, &[], services.clone());
+        let mut status = Status::default();
+        assert_eq!(check(&status).next, START_ZONE);
+        status.zones.push(east);
+        for service in ["edge", "web"] {
+            assert_eq!(check(&status).zones[0].stage, Stage::Incomplete);
+            status.zones[0].proxies.push(ReportedProxy {
+                id: format!("m/{service}-1"),
+                state: ProxyState::Acknowledged,
+                services: vec![service.to_owned()],
+                ..ReportedProxy::default()
+            });
+        }
+        assert!(check(&status).complete);
+        assert_eq!(check(&status).next, SINGLE_ZONE_DONE);
     }
 }

@@ -17,6 +17,7 @@ use super::source::parse_export;
 use super::{access_log, items, losses, text};
 
 const MESH: &str = "{type: Mesh, name: default}";
+const ZONES: &str = "{type: Zone, name: east}\n---\n{type: Zone, name: west}";
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
     conf: {listeners: [{port: 8080, protocol: HTTP, hostname: '*.example.com'}]}}";
 const TIMEOUT_SPEC: &str =
@@ -248,13 +249,30 @@ fn exact_spiffe_id_is_reported_because_it_can_widen_access() {
 }
 
 #[test]
+fn policies_of_single_zone_that_lists_itself_go_to_global() {
+    let policy = timeout(
+        "slow",
+        "kuma.io/origin: zone, kuma.io/zone: default, kuma.io/env: universal",
+    );
+    let zone = "{type: Zone, name: default}";
+    let documents = [zone, zone, MESH, &policy];
+    assert!(import(&documents).find("slow")["labels"]["kuma.io/zone"].is_null());
+    let mode = Mode::Zone("east".to_owned());
+    assert!(
+        import_into(mode, &documents, &StoredResources::new())
+            .batch
+            .is_empty()
+    );
+    assert!(!import(&[ZONES, MESH, &policy]).names().contains(&"slow"));
+}
+
+#[test]
 fn losses_are_what_only_one_product_has_and_what_differs() {
     let parse = |documents: &[&str]| parse_export("", &documents.join("\n---\n"), "").unwrap();
     let [allow, deny, more] = [("allow", "Allow"), ("deny", "Deny"), ("more", "Allow")]
         .map(|(name, action)| permission(name, "{kind: Mesh}", action));
     let of_zone = timeout("own", "kuma.io/origin: zone, kuma.io/zone: east");
-    let zone = "{type: Zone, name: east}";
-    let kuma = parse(&[zone, MESH, GATEWAY, &allow, &deny, &of_zone]);
+    let kuma = parse(&[ZONES, MESH, GATEWAY, &allow, &deny, &of_zone]);
     let losses = |torii: &[&str]| {
         let stored = parse(torii)
             .into_iter()
@@ -366,7 +384,7 @@ fn differences_depend_on_the_rest_of_the_installation() {
     };
     assert_eq!(differs(&[route]), [false, false]);
     assert_eq!(differs(&[route, GATEWAY]), [true, false]);
-    assert_eq!(differs(&[route, "{type: Zone, name: east}"]), [false, true]);
+    assert_eq!(differs(&[route, ZONES]), [false, true]);
 }
 
 #[test]

@@ -146,6 +146,7 @@ impl Migrate {
             None => None,
         };
         let mut plan = ImportPlan::new(&documents, &stored, &options);
+        plan.add_single_zone_services();
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
         let compared = options.zones().map(|rename| (rename, plan.resources()));

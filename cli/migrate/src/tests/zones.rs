@@ -2,10 +2,9 @@
 
 use torii_resource::Mode;
 
-use super::{Imported, import, import_with_current};
+use super::{Imported, ZONES, import, import_with_current};
 use crate::options::StoredResources;
 
-const ZONES: &str = "{type: Zone, name: east}\n---\n{type: Zone, name: west}";
 const API: &str = "{kind: Dataplane, labels: {app: api}}";
 const ALL: &str = "{kind: Mesh}";
 

@@ -1,12 +1,16 @@
 //! `torii migrate status`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
+use serde_json::Value;
 use torii_api_types::status::{ControlPlaneRole, Status};
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 use torii_migrate::progress::MigrationProgress;
+use torii_migrate::single_zone;
 use torii_resource::Kind as _;
-use torii_resource::kinds::Mesh;
+use torii_resource::kinds::{GlobalSecret, Mesh};
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
@@ -45,7 +49,8 @@ impl ShowProgress {
         let client = connect(&self.connection, terminal)?;
         let status = global_status(&client).await?;
         let meshes = client.list(&Mesh::DESCRIPTOR, None).await?;
-        let progress = MigrationProgress::new(&status, &meshes);
+        let services = single_zone_services(&client, &meshes).await?;
+        let progress = MigrationProgress::new(&status, &meshes, services);
         match self.output {
             OutputFormat::Table => print(&progress.render(terminal.color_stdout))?,
             format => print_document(&progress, format)?,
@@ -68,4 +73,26 @@ pub(super) async fn global_status(client: &RestClient) -> Result<Status, Failure
         )));
     }
     Ok(status)
+}
+
+/// Returns the services that the import of a single zone has recorded.
+async fn single_zone_services(
+    client: &RestClient,
+    meshes: &[Value],
+) -> Result<BTreeSet<String>, Failure> {
+    let mut services = BTreeSet::new();
+    for mesh in meshes {
+        let name = single_zone::record_name(mesh["name"].as_str().unwrap_or_default());
+        let secret = match client.get(&GlobalSecret::DESCRIPTOR, "", &name).await {
+            Err(error) if error.status() == Some(404) => continue,
+            result => result?,
+        };
+        let recorded = single_zone::parse_record(&secret).map_err(|error| {
+            Failure::Other(format!(
+                "GlobalSecret {name} is not a list of services: {error}; import again, or delete it"
+            ))
+        })?;
+        services.extend(recorded);
+    }
+    Ok(services)
 }
