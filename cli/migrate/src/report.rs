@@ -106,6 +106,14 @@ impl MigrationReport {
             })
     }
 
+    /// Returns a copy without the rows of this status.
+    #[must_use]
+    pub fn without(&self, status: MigrationStatus) -> Self {
+        let mut report = self.clone();
+        report.rows.retain(|row, _| row.0 != status);
+        report
+    }
+
     /// Returns the number of resources with this status.
     pub fn count(&self, status: MigrationStatus) -> usize {
         let rows = self.rows().filter(|row| row.status == status);

@@ -241,7 +241,12 @@ impl TakeOverZone {
             let report = report.rows().collect();
             print_document(&MigrateOutput { revision, report }, self.output)?;
         } else if report.rows().next().is_some() {
-            print(&report.render(terminal.color_stdout))?;
+            // Most of an export belongs to other control planes.
+            print(
+                &report
+                    .without(MigrationStatus::Skipped)
+                    .render(terminal.color_stdout),
+            )?;
         }
         let refused = [MigrationStatus::Invalid, MigrationStatus::Blocking];
         self.refuse(&refused.map(|status| report.describe(status)).concat())?;
