@@ -433,7 +433,7 @@ SUITES = [
         "Kuma 2.14.3's programs against Torii (TORII_KUMA_BIN=directory)",
         f"{NEXTEST} --test e2e --profile all kuma_programs::",
         inputs=f"{KDS} proto/kuma cli/migrate cli/src/commands/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
-        "cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md docs/guides/replace-a-kuma-zone.md",
+        "cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md",
         seconds=900,
         needs=("Kuma", "root", "nftables", "iptables", "IPv6", "curl", "openssl", "PostgreSQL"),
     ),
@@ -441,7 +441,7 @@ SUITES = [
         "kuma",
         "kuma",
         "replace a Kuma zone (TORII_KUMA_BIN=directory)",
-        f"{KDS} cli/migrate cli/src/commands/migrate* docs/guides/replace-a-kuma-zone-kubernetes.md",
+        f"{KDS} cli/migrate cli/src/commands/migrate* docs/guides/migrate-from-kuma-kubernetes.md",
         seconds=600,
         needs=(*CLUSTER, "Kuma", "iptables"),
     ),

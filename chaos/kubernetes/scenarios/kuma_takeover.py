@@ -12,7 +12,9 @@ from chaos.kubernetes.clients import curl, http_get
 from chaos.kubernetes.kuma import NAMESPACE
 from chaos.kubernetes.zones import run_script
 
-CHECK, REPLACE, MOVE, REMOVE_KUMA, GO_BACK = code_blocks("docs/guides/replace-a-kuma-zone-kubernetes.md", "sh")
+CHECK, REPLACE, MOVE, REMOVE_KUMA, GO_BACK = (
+    code_blocks("docs/guides/migrate-from-kuma-kubernetes.md", "sh", title)[0] for title in ("4.", "5.", "6.", "7.", "Go back")
+)
 # These resolve to cluster IPs, and to each of Kuma's kinds of VIP.
 FROM_SIDECAR = {
     "http://web.shop": "web",

@@ -47,7 +47,6 @@ fn every_guide_and_tutorial_with_commands_has_a_test() {
     let root = repository_root();
     let mut tested: BTreeSet<_> = guides::PAGES.iter().chain(&TUTORIALS).copied().collect();
     tested.insert(crate::kuma_programs::migration::PAGE);
-    tested.insert(crate::kuma_programs::takeover::PAGE);
     for dir in ["docs/guides", "docs/tutorials"] {
         for file in find_files(&root.join(dir), "md") {
             let page = file.strip_prefix(root).unwrap().to_str().unwrap();

@@ -10,7 +10,7 @@ pub(crate) mod migration;
 mod planted;
 mod quickstart;
 mod site;
-pub(crate) mod takeover;
+mod takeover;
 mod traffic;
 mod transparent_takeover;
 

@@ -8,11 +8,10 @@ use super::installation::{
     EGRESS, GATEWAY, INGRESS, KumaInstallation, ORDERS, WEB, gateway_answers, network_and_ports,
     read_resources, run_commands, section, wait_for_status, write_proxy,
 };
-use super::migration;
+use super::migration::PAGE;
 use super::site::KumaSite;
 use super::traffic::{Answers, Traffic, record_results, wait_for_answer};
 
-pub(crate) const PAGE: &str = "docs/guides/replace-a-kuma-zone.md";
 const DENIED: &str = "403 RBAC: access denied";
 
 /// The zone of a sidecar, the target of one of its outbounds, and the answer.
@@ -209,18 +208,18 @@ async fn check_interruption(site: &mut KumaSite) {
         .run("torii get zoneingresses | grep east-ingress")
         .await;
     site.runner.kill("--name east ").await;
-    run_step(site, "2.", "east").await;
+    run_step(site, "5.", "east").await;
     site.until("torii get mesh default --context east").await;
     let unchecked = "torii migrate take-over east -f bad/east.yaml --context east";
     site.fails(unchecked, 1, "does not show that this export has passed")
         .await;
 }
 
-/// Runs steps 1 to 3 of the guide, and returns the number of commands.
+/// Runs steps 4 to 6 of the guide, and returns the number of commands.
 async fn take_over(site: &mut KumaSite, zone: &str, tries_bad_input: bool) -> usize {
     // Kuma takes a moment to send the latest change to its proxies.
     site.until("torii migrate compare").await;
-    let mut commands = run_step(site, "1.", zone).await;
+    let mut commands = run_step(site, "4.", zone).await;
     if tries_bad_input {
         Box::pin(check_bad_input(site)).await;
     }
@@ -229,15 +228,15 @@ async fn take_over(site: &mut KumaSite, zone: &str, tries_bad_input: bool) -> us
     if tries_bad_input {
         Box::pin(check_hold_without_flags(site)).await;
     }
-    commands += run_step(site, "2.", zone).await;
+    commands += run_step(site, "5.", zone).await;
     wait_for_status(site, &format!("Next: .*take-over {zone} .* --context")).await;
     site.until(&format!("torii get mesh default --context {zone}"))
         .await;
     if tries_bad_input {
         check_interruption(site).await;
     }
-    commands += run_step(site, "3.", zone).await;
-    run_step(site, "3.", zone).await;
+    commands += run_step(site, "6.", zone).await;
+    run_step(site, "6.", zone).await;
     let proxies = if zone == "east" { 4 } else { 3 };
     wait_for_status(site, &format!("^{zone} +torii .* moved +{proxies} ")).await;
     commands
@@ -284,7 +283,7 @@ async fn migrate(site: &mut KumaSite) {
     for zone in ["east", "west"] {
         Box::pin(take_over(site, zone, false)).await;
     }
-    run_commands(site, &section(migration::PAGE, "5.")).await;
+    run_commands(site, &section(PAGE, "7.")).await;
     site.runner.terminate("=kuma-global ").await;
     check_updates(site, "on-torii-again").await;
     let restarted = processes.difference(&workload_processes()).count();
@@ -293,7 +292,7 @@ async fn migrate(site: &mut KumaSite) {
     traffic.replace(answers(&["west"]));
     write_proxy(site, ("east-2", "web", "10.1.0.21", WEB));
     site.runner.run("mv east-2-web.yaml web-2.yaml; cp east-web.token web.token; cp .local/share/torii/zone-east/ca.crt .").await;
-    run_step(site, "4.", "east").await;
+    run_step(site, "Replace the proxies", "east").await;
     site.until("torii get dataplanes | grep 'east-2-web .* acknowledged'")
         .await;
     site.runner.terminate("east-web.yaml").await;

@@ -1,8 +1,8 @@
 //! Takes over a Kuma zone whose sidecar has a transparent proxy, and goes back.
 
 use super::installation::{POSTGRES, section, start_postgres};
+use super::migration::PAGE;
 use super::site::KumaSite;
-use super::takeover::PAGE;
 
 const RESOURCES: &str = "\
 {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}, meshServices: {mode: Everywhere}}
@@ -103,14 +103,14 @@ async fn take_over(site: &mut KumaSite) {
         .run("torii generate zone-token --zone east > east.token")
         .await;
     site.runner.terminate("=kuma-east ").await;
-    site.runner.run_section(PAGE, "2.").await;
+    site.runner.run_section(PAGE, "5.").await;
     site.until("torii get mesh default --context east").await;
-    site.runner.run_section(PAGE, "3.").await;
+    site.runner.run_section(PAGE, "6.").await;
     site.until(STATUS).await;
     assert_unchanged(site, "on-torii").await;
 
     site.runner.terminate("--name east ").await;
-    site.runner.run_section(PAGE, "2.").await;
+    site.runner.run_section(PAGE, "5.").await;
     assert_unchanged(site, "after-restart").await;
 
     site.runner.terminate("--name east ").await;
