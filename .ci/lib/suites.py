@@ -430,11 +430,12 @@ SUITES = [
     ),
     Suite(
         "kuma",
-        "Kuma 2.14.3's programs against Torii (TORII_KUMA_BIN=directory)",
-        f"{NEXTEST} --test e2e --profile all kuma_programs::",
+        "Kuma 2.14.3's programs against Torii (TORII_KUMA_BIN=directory; SEED=n migrates only that generated installation)",
+        f'{{ [ -n "$SEED" ] || {NEXTEST} --test e2e --profile all kuma_programs::; }} && '
+        f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/kuma/run.py $SEED",
         inputs=f"{KDS} proto/kuma cli/migrate cli/src/commands/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
-        "cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md",
-        seconds=900,
+        f"cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md chaos/kuma {LOCAL_HARNESS}",
+        seconds=2400,
         needs=("Kuma", "root", "nftables", "iptables", "IPv6", "curl", "openssl", "PostgreSQL"),
     ),
     scenarios(

@@ -71,7 +71,7 @@ class Changes(unittest.TestCase):
     def test_shared_python_module_selects_suites_that_use_it(self):
         python = {suite.name for suite in SUITES if "chaos/run" in suite.command}
         local = {"edge", "login", "acme", "applications", "containment", "failover", "rollout-gate", "rollout-changes", "rollout-faults"}
-        local |= {"product", "product-known", "product-kubernetes"}
+        local |= {"kuma", "product", "product-known", "product-kubernetes"}
         self.assertLessEqual({*local, "gateway-api", "kubernetes-main"}, python)
         for path in ("chaos/run", "chaos/requirements.txt", "chaos/conftest.py", "chaos/harness/files.py"):
             self.assertEqual(after_change(path)[0], python, path)

@@ -1,0 +1,1 @@
+"""Migrates generated installations of a real Kuma, and compares their answers before and after."""
