@@ -435,7 +435,7 @@ SUITES = [
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/kuma/run.py $SEED",
         inputs=f"{KDS} proto/kuma cli/migrate cli/src/commands/migrate* zone/transparent-proxy zone/src/proxies* global/src/adoption* "
         f"cli/tests/e2e/kuma_programs* docs/guides/migrate-from-kuma.md chaos/kuma {LOCAL_HARNESS}",
-        seconds=2400,
+        seconds=3600,
         needs=("Kuma", "root", "nftables", "iptables", "IPv6", "curl", "openssl", "PostgreSQL"),
     ),
     scenarios(

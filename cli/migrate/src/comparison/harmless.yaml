@@ -241,12 +241,6 @@
     cluster.http.explicitHttpConfig.http2ProtocolOptions: [[{}, null]]
     cluster.http.explicitHttpConfig.httpProtocolOptions: [[null, {}]]
 
-- reason: a sidecar forwards /./ and /../ unchanged, unless the service has a MeshHTTPRoute
-  noticeable: true
-  in: [sidecar, outbound]
-  fields:
-    http.normalizePath: [[true, null]]
-
 - reason: a service has more hostnames
   fields:
     hostname: [[null, present]]

@@ -8,6 +8,7 @@ use torii_ir::{
     self as ir, Balancer, DiagnosticLocation, Diagnostics, Percentage, ResourceRef, Source,
 };
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
+use torii_resource::Kind as _;
 use torii_resource::kinds::TrafficRoute;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
@@ -173,9 +174,12 @@ impl OutboundTarget {
         }
     }
 
-    /// Returns whether `.` and `..` are resolved in a path before the rules are matched.
+    /// Returns whether `.` and `..` are resolved in a path before the rules are matched. As in Kuma
+    /// 2.14, they are unless a TrafficRoute applies.
     pub(crate) fn normalizes_path(&self) -> bool {
-        self.rules.iter().any(|rule| !rule.routes.is_empty())
+        self.source
+            .as_ref()
+            .is_none_or(|source| source.resource.kind != TrafficRoute::DESCRIPTOR.name)
     }
 
     /// Returns all destinations, including those of mirrors, possibly with duplicates.
