@@ -42,11 +42,15 @@ def generated_steps():
 
 def commands(*path):
     """Yields the commands without subcommands."""
-    section = re.search(r"(?ms)^Commands:\n(.*?)\n\n", torii(*path, "-h"))
-    if not section:
+    text = torii(*path, "-h")
+    if not path:
+        names = ", ".join(re.findall(r"(?m)^  ([a-z-]+(?:, [a-z-]+)*)  ", text)).split(", ")
+    elif section := re.search(r"(?ms)^Commands:\n(.*?)\n\n", text):
+        names = re.findall(r"(?m)^  (\S+)", section[1])
+    else:
         yield " ".join(path)
         return
-    for name in re.findall(r"(?m)^  (\S+)", section[1]):
+    for name in names:
         if name != "help" and " ".join([*path, name]) not in READING_COMMANDS + LOCAL_COMMANDS:
             yield from commands(*path, name)
 

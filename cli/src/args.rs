@@ -1,5 +1,7 @@
 //! Top-level command-line definition.
 
+mod help;
+
 use std::ffi::OsString;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -13,55 +15,14 @@ use crate::commands::{
 };
 
 const EXAMPLES: &str = "\
-Try it on this host:
+Examples:
   torii run --from localhost:8443 --to localhost:3000
-                                             serve an application over HTTPS
-  torii demo                                 run three global nodes, two zones and two gateways
+  torii apply -f httproute.yaml --wait
+  torii get gateways,httproutes
 
-Work with a control plane:
-  torii diff -f gateway.yaml                 preview the changes in a file
-  torii plan -f gateway.yaml                 show what they would do to the gateways and to recent requests
-  torii apply -f gateway.yaml --wait         apply resources and wait until every gateway serves them
-  torii apply -f gateway.yaml --rollout      serve them from a few replicas first, and roll back on errors
-  torii get meshgateways                     list stored resources
-  torii status                               show each proxy's revision and any problems
-  torii top routes                           show the request rate, errors and latency of each route
-  torii audit                                show who changed what; `torii undo REVISION` reverts a change
-  torii inspect proxy default/gateway-1      show the Envoy configuration generated for a proxy
-  torii explain https://foo.example.com/api  show which route matches a request, and why
+`torii COMMAND --help` has the flags and examples of a command.";
 
-Move from Kuma:
-  torii migrate --from http://localhost:5681 --dry-run
-                                             report what an import of a running Kuma would do
-
-Work offline:
-  torii api-resources                        list the kinds; `torii explain meshgateway.conf` shows a kind's fields
-  torii translate -f gateway.yaml --proxy default/edge-gateway-1
-                                             render a gateway's Envoy configuration from files
-  torii test -f gateway.yaml tests.yaml      check what the gateway does with a list of requests
-
-Start a control plane with one global node and one zone (run each `run` command in its own terminal):
-  torii global run
-  torii generate zone-token --zone east > east.token
-  torii zone run --name east --address 127.0.0.21 --token-file east.token
-
-Start a proxy for the Dataplane in dataplane.yaml:
-  torii generate dataplane-token --dataplane-file dataplane.yaml > dataplane.token
-  torii dp run --cp-address https://127.0.0.21:5678 --ca-cert-file ~/.local/share/torii/zone-east/ca.crt \\
-    --dataplane-file dataplane.yaml --dataplane-token-file dataplane.token
-
-Exit codes:
-  0  success
-  1  error
-  2  invalid command line
-  3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
-     `explain` found no matching route, a `test` failed, a `plan` breaks requests or misses a zone,
-     a rollout did not complete, or `migrate compare` or `verify` found a difference";
-
-/// A multi-zone control plane for Envoy gateways.
-///
-/// Configure gateways once, on the global control plane. Each zone serves them with its own Envoy
-/// proxies, even while the global control plane is unavailable.
+/// Torii runs Envoy gateways, on one host or in many zones
 #[derive(Debug, Parser)]
 #[command(
     name = "torii",
@@ -120,13 +81,15 @@ pub(crate) enum Command {
 
 /// Returns the definition of the command line, from which the CLI reference is generated.
 pub fn command() -> clap::Command {
-    Torii::command()
+    let root = Torii::command();
+    let template = help::template(&root);
+    root.help_template(template)
 }
 
 impl Torii {
     /// Parses the command line and the environment variables that correspond to flags.
     pub(crate) fn parse_args(line: Vec<OsString>) -> Result<Self, clap::Error> {
-        let mut command = without_empty_variables(Self::command());
+        let mut command = without_empty_variables(command());
         let mut matches = command.try_get_matches_from_mut(line)?;
         let parsed = Self::from_arg_matches_mut(&mut matches);
         parsed.map_err(|error| error.format(&mut command))

@@ -14,8 +14,8 @@ use super::kind_arg;
 const EXAMPLES: &str = "\
 Examples:
   torii api-resources                               list all kinds
-  torii api-resources meshgateway                   describe every field of a kind
-  torii explain meshgatewayroute.conf.http.rules    describe the fields below a path, as with kubectl
+  torii api-resources gateway                       describe every field of a kind
+  torii explain httproute.spec.rules                describe the fields below a path, as with kubectl
   torii api-resources --json-schema > torii.json    write a schema for editors
 
 No control plane is needed. Torii stores and syncs kinds whose effect is `none`, but its proxies ignore them.

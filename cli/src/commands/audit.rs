@@ -30,7 +30,7 @@ own, with the token ID and the source address. The default is audit.log in its d
 
 Examples:
   torii audit                                 show the latest changes
-  torii audit meshgateway edge-gateway        for one resource; `torii get … --revision N` shows an earlier version
+  torii audit gateway edge                    for one resource; `torii get … --revision N` shows an earlier version
   torii audit --actor 'user ann' --since 2h
   torii audit -o json > audit.json            export all retained records
   torii audit --verify-hash 5f0c…             check that the chain contains this hash

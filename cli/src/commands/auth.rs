@@ -13,7 +13,7 @@ use crate::output::{OutputFormat, Terminal, error, print, print_document};
 const CAN_I_EXAMPLES: &str = "\
 Examples:
   torii auth can-i create httproutes -n blog --hostname blog.example.com
-  torii auth can-i delete meshgatewayroute edge --mesh default
+  torii auth can-i delete gateway edge -n shop
   torii auth can-i read secrets --as-group team-blog
   torii auth can-i generate-dataplane-token --mesh default
 

@@ -26,11 +26,11 @@ use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii delete meshgatewayroute edge-gateway-route
+  torii delete httproute shop
   torii delete httproutes shop blog -n sales
   torii delete httproute/shop gateway/edge --dry-run
   torii delete -f gateway.yaml                delete every resource in the file, in reverse order
-  torii delete meshgateway edge-gateway --wait
+  torii delete gateway edge --wait
   torii delete httproutes -l team=shop --dry-run
   torii delete all -A -l torii.io/owner=shop  delete what `torii apply --owner shop` applied
 

@@ -23,8 +23,8 @@ use super::resource_arg::{ResourceArg, ScopeArgs, read};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii describe meshgateway edge-gateway
-  torii describe secret shop --context east
+  torii describe gateway edge
+  torii describe httproute shop -n sales --context east
 
 Shows the resource, its state and problems in each zone and, for admins, its latest changes. Private keys and secret data are
 redacted; use `torii get KIND NAME -o yaml` to see them.";

@@ -25,7 +25,7 @@ Examples:
   torii diff -f shop/ --prune --owner shop    also show what `torii apply --prune` would delete
   torii diff --revision 1207                  show the changes in a revision; `torii audit` lists revisions
   torii diff --revision 1207..1300            show the changes after 1207, up to and including 1300
-  torii get meshgateway edge --revision 1207 -o yaml | torii diff -f -       preview a rollback
+  torii get gateway edge --revision 1207 -o yaml | torii diff -f -       preview a rollback
 
 The control plane validates the documents and applies defaults as for `torii apply`, but stores nothing. Read access
 is enough.

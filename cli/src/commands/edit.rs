@@ -25,9 +25,9 @@ use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii edit meshgateway edge-gateway
+  torii edit gateway edge
   torii edit httproute shop -n sales --wait
-  VISUAL='code --wait' torii edit meshgatewayroute edge-gateway-route
+  VISUAL='code --wait' torii edit httproute shop
 
 If the resource changes while you edit it, nothing is stored. If the control plane rejects your changes, they are saved
 to a file whose path is printed.";

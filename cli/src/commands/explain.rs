@@ -24,7 +24,7 @@ use evaluator::Evaluator;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii explain https://foo.example.com/api?x=1 --gateway edge-gateway
+  torii explain https://foo.example.com/api?x=1 --gateway shop/edge
   torii explain http://foo.example.com/api -X POST -H 'content-type: application/json' -f deploy/
   torii explain https://foo.example.com/admin --client-ip 192.0.2.7 -H 'authorization: Bearer x'
   torii explain http://backend.mesh --from web-1
@@ -71,7 +71,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "ADDRESS")]
     client_ip: Option<IpAddr>,
 
-    /// MeshGateway that receives the request, or a Gateway API Gateway as NAMESPACE/NAME
+    /// Gateway that receives the request, as NAMESPACE/NAME, or the name of a MeshGateway
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
 

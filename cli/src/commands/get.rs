@@ -36,14 +36,13 @@ use target::{GetTarget, KindResources};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii get meshgateways                      list gateways in the default mesh
-  torii get meshgateway edge-gateway -o yaml  print in a form that `torii apply -f` accepts
-  torii get httproute shop -n sales -o yaml   print a Gateway API object
+  torii get gateways
+  torii get httproute shop -n sales -o yaml   print in a form that `torii apply -f` accepts
   torii get dataplanes --all-meshes -o wide
-  torii get meshgateways,meshgatewayroutes --watch
+  torii get gateways,httproutes --watch
   torii get all
   torii get all -A -l torii.io/owner=shop     list what `torii apply --owner shop` applied
-  torii get meshgateway edge-gateway --revision 1207
+  torii get gateway edge --revision 1207
   torii get zones -o json
   torii get services                          list services, their zones, and how many of their proxies are online
   torii get hostnames                         list mesh hostnames and their VIPs, in all meshes unless -m is set
@@ -55,7 +54,7 @@ if its zone neither has nor expects a proxy for it, as for an application withou
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Get {
-    /// Resource kind (e.g. meshgateways or MeshGateway), comma-separated kinds, KIND/NAME, all,
+    /// Resource kind (e.g. httproutes or HTTPRoute), comma-separated kinds, KIND/NAME, all,
     /// services, or hostnames
     #[arg(value_name = "KIND")]
     kind: String,

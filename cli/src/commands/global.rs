@@ -19,10 +19,23 @@ mod mesh_ca;
 mod run;
 mod snapshot;
 
+const EXAMPLES: &str = "\
+`torii run` starts all parts as one service. These commands start them one by one.
+
+Start a control plane with one global node and one zone (run each `run` command in its own terminal):
+  torii global run
+  torii generate zone-token --zone east > east.token
+  torii zone run --name east --address 127.0.0.21 --token-file east.token
+
+Start a proxy for the Dataplane in dataplane.yaml:
+  torii generate dataplane-token --dataplane-file dataplane.yaml > dataplane.token
+  torii dp run --cp-address https://127.0.0.21:5678 --ca-cert-file ~/.local/share/torii/zone-east/ca.crt \\
+    --dataplane-file dataplane.yaml --dataplane-token-file dataplane.token";
+
 /// Run and manage the global control plane
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
-#[command(after_help = "Examples:\n  torii global run\n  torii global members")]
+#[command(after_help = EXAMPLES)]
 pub(crate) struct Global {
     #[command(subcommand)]
     command: GlobalSubcommand,

@@ -13,7 +13,7 @@ use super::kind_arg;
 /// Identifies one resource.
 #[derive(Args, Debug)]
 pub(super) struct ResourceArg {
-    /// Resource kind, e.g. meshgateway, or KIND/NAME as printed by `torii get -o name`
+    /// Resource kind, e.g. httproute, or KIND/NAME as printed by `torii get -o name`
     #[arg(value_name = "KIND")]
     pub(super) kind: String,
 

@@ -14,7 +14,7 @@ use super::connect;
 const EXAMPLES: &str = "\
 Examples:
   torii top                              show the traffic of each gateway, summed over all zones
-  torii top routes --gateway edge        show the busiest routes of one gateway
+  torii top routes --gateway edge.shop   show the busiest routes of one gateway
   torii top backends --route shop        show how a route's traffic is split
   torii top --by-zone --watch            show each zone, and keep the table current
   torii top routes -o json               include all outcomes and the totals
@@ -38,7 +38,7 @@ pub(crate) struct Top {
     #[arg(short, long, value_name = "MESH")]
     mesh: Option<String>,
 
-    /// Show only this MeshGateway, or this Gateway as NAME.NAMESPACE
+    /// Show only this Gateway, as NAME.NAMESPACE, or this MeshGateway
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
 

@@ -19,11 +19,10 @@ use super::proxy_arg;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii translate -f gateway.yaml -f dataplanes.yaml --proxy default/edge-gateway-1
-  torii translate -f deploy/ --proxy default/edge-gateway-1 --zone east -o json | jq .routes
-  torii translate -f deploy/ --proxy default/edge-gateway-1 --ir -o json | jq .gateway.routeTables
   torii translate -f gateway.yaml -f routes.yaml -f services.yaml --gateway sales/edge
-  kustomize build . | torii translate -f - --proxy default/edge-gateway-1
+  torii translate -f deploy/ --gateway sales/edge --ir -o json | jq .gateway.routeTables
+  kustomize build . | torii translate -f - --gateway sales/edge
+  torii translate -f deploy/ --proxy default/edge-gateway-1 --zone east -o json | jq .routes
 
 Uses only the given documents and the default resources that a control plane would create. Documents are applied in
 order, so a later one with the same kind, mesh and name is an update. Without --zone, there are no zones.

@@ -1,14 +1,14 @@
-//! Runs the examples that `torii --help` and `torii zone run --help` print.
+//! Runs the examples that `torii global --help` and `torii zone run --help` print.
 
 use std::path::Path;
 
 use crate::examples::runner::ExampleRunner;
 use crate::transparent_proxy::rerun_in_namespace;
 
-/// Starts the control planes and a gateway as `torii --help` describes, and sends a request.
+/// Starts the control planes and a gateway as `torii global --help` describes, and sends a request.
 pub(super) async fn run_quick_start(envoy: &Path) {
     let mut runner = ExampleRunner::without_deployment(envoy);
-    let help = runner.run("torii --help").await;
+    let help = runner.run("torii global --help").await;
     run_section(&mut runner, &help, "Start a control plane").await;
     runner
         .run("cp deploy/examples/builtin-gateway/gateway-dataplane.yaml dataplane.yaml")
