@@ -68,7 +68,7 @@ def test_every_kind_has_an_action():
         documents += [*own.base(), own.backend_service("shop-wrong", "east"), own.patch("remove-hosts")]
         documents += own.of("shop", Team(policies=dict.fromkeys(POLICIES, "admin")), 0)
         documents += own.of(PLATFORM, Platform("valid", "health", restriction="addresses", max_header_size="50Ki", denies_stock=True), 0)
-    kinds = {line.split()[2] for line in torii("api-resources").splitlines()[1:]}
+    kinds = {line.split()[2] for line in torii("api-resources", "--all").splitlines()[1:]}
     assert "HTTPRoute" in kinds
     assert kinds - set(map(kind_of, documents)) == set()
     assert {kind for kind in POLICIES if f"toggle-policy shop admin {kind}" not in generated_steps()} == set()

@@ -33,6 +33,7 @@ pub(crate) mod install;
 mod join_cluster;
 mod join_token;
 pub(crate) mod kind_arg;
+mod kind_list;
 pub(crate) mod login;
 mod manifests;
 mod members;

@@ -78,7 +78,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Top(command) => command.run(terminal).await,
         Command::Console(command) => command.run(terminal).await,
         Command::Explain(command) => command.run(terminal).await,
-        Command::ApiResources(command) => command.run(),
+        Command::ApiResources(command) => command.run(terminal).await,
         Command::Audit(command) => Box::pin(command.run(terminal)).await,
         Command::Translate(command) => command.run(terminal),
         Command::Test(command) => command.run(terminal),

@@ -1,50 +1,70 @@
 //! `torii api-resources`: lists the resource kinds, or the fields of one kind.
 
 use clap::Args;
+use torii_client::context::ConnectionFlags;
 use torii_resource::schema::{self, Field};
-use torii_resource::{KindEntry, Scope, registry};
+use torii_resource::{Descriptor, KindEntry, Scope, registry};
 
 use crate::error::{Exit, Failure};
-use crate::output::print;
 use crate::output::table::TextTable;
 use crate::output::wrap::{INDENT, wrap};
+use crate::output::{Terminal, error, print};
 
-use super::kind_arg;
+use super::{kind_arg, kind_list};
 
 const EXAMPLES: &str = "\
 Examples:
-  torii api-resources                               list all kinds
+  torii api-resources                               list the kinds for Gateways, and any others that are in use
   torii api-resources gateway                       describe every field of a kind
   torii explain httproute.spec.rules                describe the fields below a path, as with kubectl
   torii api-resources --json-schema > torii.json    write a schema for editors
 
-No control plane is needed. Torii stores and syncs kinds whose effect is `none`, but its proxies ignore them.
+A control plane is needed only to find the kinds that are in use. A kind that is not listed still works in every command.
+Torii stores and syncs kinds whose effect is `none`, but its proxies ignore them.
 In a field path, [] stands for each element of a list and * for each value of a map. On Kubernetes, the fields are under `spec`.";
 
 /// List the resource kinds, or show the fields of one
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ApiResources {
-    /// Kind whose fields to show, optionally followed by a field path [default: list all kinds]
+    /// Kind whose fields to show, optionally followed by a field path [default: list the kinds]
     #[arg(value_name = "KIND[.FIELD]")]
     kind: Option<String>,
     /// Print a JSON Schema of all kinds, with which an editor completes and checks YAML files
     #[arg(long, conflicts_with = "kind")]
     json_schema: bool,
+    /// Also list the unused kinds of Kuma, its secrets, and the kinds that only Torii writes
+    #[arg(long, conflicts_with_all = ["kind", "json_schema"])]
+    all: bool,
+
+    #[command(flatten)]
+    connection: ConnectionFlags,
 }
 
 impl ApiResources {
-    pub(crate) fn run(self) -> Result<Exit, Failure> {
+    pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         print(&match &self.kind {
             Some(path) => render_fields(path)?,
             None if self.json_schema => format!("{:#}\n", schema::for_editors()),
-            None => render_kinds(),
+            None if self.all => render_kinds(&kind_list::listed(true, &[])),
+            None => {
+                let used = kind_list::in_use(&self.connection, terminal)
+                    .await
+                    .unwrap_or_else(|cause| {
+                        let text = format!(
+                            "failed to find the kinds in use (--all lists every kind): {cause}"
+                        );
+                        error::warn(&text, terminal);
+                        Vec::new()
+                    });
+                render_kinds(&kind_list::listed(false, &used))
+            }
         })?;
         Ok(Exit::Success)
     }
 }
 
-fn render_kinds() -> String {
+fn render_kinds(kinds: &[&Descriptor]) -> String {
     let headers = [
         "NAME",
         "SHORT NAMES",
@@ -54,7 +74,7 @@ fn render_kinds() -> String {
         "EFFECT",
     ];
     let mut table = TextTable::new(&headers, false);
-    for kind in kind_arg::readable() {
+    for kind in kinds {
         let scope = match kind.scope {
             Scope::Mesh => "mesh",
             Scope::Global if kind_arg::has_namespace(kind) => "namespace",
@@ -148,7 +168,7 @@ mod tests {
 
     #[test]
     fn kinds_show_where_they_are_written_and_whether_they_have_effect() {
-        let table = render_kinds();
+        let table = render_kinds(&kind_list::listed(true, &[]));
         for row in [
             "dataplanes dp Dataplane mesh zone applied",
             "gateways gtw Gateway namespace global,zone applied",

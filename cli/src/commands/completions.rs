@@ -1,7 +1,5 @@
 //! `torii completions`.
 
-use std::time::Duration;
-
 use clap::builder::PossibleValuesParser;
 use clap::{ArgMatches, Args, Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::Shell;
@@ -14,14 +12,18 @@ use crate::output::{Terminal, print};
 use torii_client::context::{ConnectionFlags, ContextFile};
 
 use super::get::target::GetTarget;
+use super::kind_list::{self, LIST_TIMEOUT};
 use super::resource_arg::ScopeArgs;
 use super::{connect, kind_arg};
 
-/// Time for which a completion waits for the control plane.
-const LIST_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// Stands for the word that is being completed.
 const CURRENT_WORD: &str = "<current>";
+
+/// What `torii get` takes in place of a kind.
+const GET_WORDS: [&str; 3] = ["all", "hostnames", "services"];
+
+/// The arguments that take the names of resources.
+const NAME_ARGUMENTS: &[&str] = &["name", "more"];
 
 /// Extends clap's script for Bash, which offers the same words at every position. `COMP_WORDS` is not
 /// used because it splits a URL at its colons.
@@ -29,7 +31,7 @@ const BASH_NAMES: &str = r#"
 _torii_with_names() {
     local line=${COMP_LINE:0:COMP_POINT} words names
     read -ra words <<<"${line% *}"
-    if [[ ${#words[@]} -gt 2 && ${line##* } != -* ]] && names=$("${words[0]}" completions bash -- "${words[@]:1}" 2>/dev/null); then
+    if [[ ${#words[@]} -gt 1 && ${line##* } != -* ]] && names=$("${words[0]}" completions bash FLAGS-- "${words[@]:1}" 2>/dev/null); then
         # Not compgen, which would expand text from the control plane.
         local name
         COMPREPLY=()
@@ -56,7 +58,11 @@ pub(crate) struct Completions {
     #[arg(value_name = "SHELL", value_enum)]
     shell: Shell,
 
-    /// Print the resource names that can follow these arguments; exit with 1 if no name belongs there
+    /// Complete all kinds. By default, Bash completes those of `torii api-resources`, and other shells those for Gateways
+    #[arg(long)]
+    all: bool,
+
+    /// Print the kinds or resource names that can follow these arguments; exit with 1 if neither belongs there
     #[arg(last = true, hide = true, value_name = "WORD")]
     words: Vec<String>,
 }
@@ -64,7 +70,13 @@ pub(crate) struct Completions {
 impl Completions {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         if !self.words.is_empty() {
-            let Some(matches) = command_that_expects_name(&self.words) else {
+            if !self.all
+                && let Some((command, matches)) = command_that_expects(&["kind"], &self.words)
+            {
+                print(&list_kinds(&command, &matches, terminal).await.join("\n"))?;
+                return Ok(Exit::Success);
+            }
+            let Some((_, matches)) = command_that_expects(NAME_ARGUMENTS, &self.words) else {
                 return Ok(Exit::Error);
             };
             // An error message would garble the command line.
@@ -77,23 +89,38 @@ impl Completions {
         // clap requires `'static` strings. Leaking them is harmless because the process exits soon.
         let contexts = file.contexts.into_keys().map(|name| &*name.leak());
         let contexts: Vec<&'static str> = contexts.collect();
-        print(&generate_script(self.shell, &contexts))?;
+        print(&generate_script(self.shell, &contexts, self.all))?;
         Ok(Exit::Success)
     }
 }
 
-/// Returns the arguments of the command in `words` if the next word is the name of a resource.
-fn command_that_expects_name(words: &[String]) -> Option<ArgMatches> {
+/// Returns the command in `words` and its arguments, if the next word is one of the arguments `ids`.
+fn command_that_expects(ids: &[&str], words: &[String]) -> Option<(String, ArgMatches)> {
     let words = words.iter().map(String::as_str);
     let line = ["torii"].into_iter().chain(words).chain([CURRENT_WORD]);
     let root = Torii::command().try_get_matches_from(normalize(line.map(Into::into)));
     let (command, matches) = root.ok()?.remove_subcommand()?;
-    let is_current = |id| {
+    let is_current = ids.iter().any(|id| {
         let values = matches.try_get_many::<String>(id).ok().flatten();
         values.is_some_and(|mut values| values.any(|value| value == CURRENT_WORD))
-    };
+    });
     let takes_name = ["get", "describe", "edit", "delete", "audit"].contains(&command.as_str());
-    (takes_name && (is_current("name") || is_current("more"))).then_some(matches)
+    (takes_name && is_current).then_some((command, matches))
+}
+
+async fn list_kinds(command: &str, matches: &ArgMatches, terminal: Terminal) -> Vec<String> {
+    let flags = ConnectionFlags::from_arg_matches(matches).unwrap_or_default();
+    let used = kind_list::in_use(&flags, terminal)
+        .await
+        .unwrap_or_default();
+    let mut words: Vec<_> = kind_list::listed(false, &used)
+        .into_iter()
+        .map(kind_arg::plural)
+        .collect();
+    if command == "get" {
+        words.extend(GET_WORDS.map(str::to_owned));
+    }
+    words
 }
 
 async fn list_names(matches: &ArgMatches, terminal: Terminal) -> Option<Vec<String>> {
@@ -117,31 +144,42 @@ async fn list_names(matches: &ArgMatches, terminal: Terminal) -> Option<Vec<Stri
     Some(names.collect())
 }
 
-fn generate_script(shell: Shell, contexts: &[&'static str]) -> String {
+fn generate_script(shell: Shell, contexts: &[&'static str], all: bool) -> String {
+    let kinds: Vec<&'static str> = kind_list::listed(all, &[])
+        .into_iter()
+        .map(|kind| &*kind_arg::plural(kind).leak())
+        .collect();
     let root = Torii::command();
     let visible = root
         .get_subcommands()
         .filter(|command| !command.is_hide_set());
     let mut command = Command::new("torii")
         .version(env!("CARGO_PKG_VERSION"))
-        .subcommands(visible.map(|command| with_possible_values(command.clone(), contexts)));
+        .subcommands(
+            visible.map(|command| with_possible_values(command.clone(), contexts, &kinds)),
+        );
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "torii", &mut script);
     if shell == Shell::Bash {
-        script.extend(BASH_NAMES.as_bytes());
+        let flags = if all { "--all " } else { "" };
+        script.extend(BASH_NAMES.replace("FLAGS", flags).as_bytes());
     }
     String::from_utf8_lossy(&script).into_owned()
 }
 
 /// Adds possible values for completion. The real parser does not list them because it also accepts
 /// other spellings.
-fn with_possible_values(command: Command, contexts: &[&'static str]) -> Command {
-    let mut kinds = kind_arg::readable_plurals();
+fn with_possible_values(
+    command: Command,
+    contexts: &[&'static str],
+    plurals: &[&'static str],
+) -> Command {
+    let mut kinds = plurals.to_vec();
     if command.get_name() == "get" {
-        kinds.extend(["all", "hostnames", "services"]);
+        kinds.extend(GET_WORDS);
     }
     command
-        .mut_subcommands(|command| with_possible_values(command, contexts))
+        .mut_subcommands(|command| with_possible_values(command, contexts, plurals))
         .mut_args(|argument| match argument.get_id().as_str() {
             "kind" if argument.get_possible_values().is_empty() => {
                 argument.value_parser(PossibleValuesParser::new(kinds.clone()))
@@ -158,7 +196,8 @@ mod tests {
     use super::*;
 
     fn possible_values(words: &str) -> Vec<String> {
-        let mut command = with_possible_values(Torii::command(), &["east-context"]);
+        let mut command =
+            with_possible_values(Torii::command(), &["east-context"], &["meshgateways"]);
         let mut words = words.split(' ').peekable();
         let mut word = words.next().unwrap();
         while words.peek().is_some() {
@@ -218,7 +257,7 @@ mod tests {
             ("context use", false),
         ] {
             let words = Vec::from_iter(line.split(' ').map(str::to_owned));
-            let found = command_that_expects_name(&words);
+            let found = command_that_expects(NAME_ARGUMENTS, &words);
             assert_eq!(found.is_some(), expected, "{line}");
         }
     }
@@ -226,12 +265,16 @@ mod tests {
     #[test]
     fn script_includes_kinds_and_contexts_but_not_hidden_commands() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-            let script = generate_script(shell, &["east-context"]);
+            let script = generate_script(shell, &["east-context"], true);
             for expected in ["meshgateways", "east-context", "apply"] {
                 // The fish script completes only options.
                 let skipped = shell == Shell::Fish && expected == "meshgateways";
                 assert!(script.contains(expected) != skipped, "{shell}: {expected}");
             }
+            assert!(
+                !generate_script(shell, &[], false).contains("meshtimeouts"),
+                "{shell}"
+            );
             assert!(!script.contains("exec-child"), "{shell}");
         }
     }

@@ -1,7 +1,5 @@
 //! Resolves resource kinds given on the command line.
 
-use std::sync::LazyLock;
-
 use torii_resource::kind::Descriptor;
 use torii_resource::{Access, ResourceKey, Scope, gateway_api, registry};
 
@@ -21,9 +19,8 @@ pub(crate) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
             let suggestion = registry::similar_to(name)
                 .map(|kind| format!("did you mean {}? ", plural(&kind.descriptor)));
             Failure::Usage(format!(
-                "unknown kind {name:?}; {}valid kinds: {}",
-                suggestion.unwrap_or_default(),
-                readable_plurals().join(", ")
+                "unknown kind {name:?}; {}`torii api-resources --all` lists the kinds",
+                suggestion.unwrap_or_default()
             ))
         })
 }
@@ -60,12 +57,6 @@ pub(super) fn confusable_with(kind: &Descriptor) -> impl Iterator<Item = &'stati
     };
     let name = kind.name;
     readable().filter(move |other| other.name != name && family(other.name) == family(name))
-}
-
-/// Returns the plural names of all kinds that users can read.
-pub(super) fn readable_plurals() -> Vec<&'static str> {
-    static PLURALS: LazyLock<Vec<String>> = LazyLock::new(|| readable().map(plural).collect());
-    PLURALS.iter().map(String::as_str).collect()
 }
 
 /// Formats a resource as `MeshGateway default/edge-gateway`, omitting the mesh for global-scoped
@@ -119,12 +110,11 @@ mod tests {
     }
 
     #[test]
-    fn unknown_kind_is_usage_error_listing_kinds() {
+    fn unknown_kind_is_usage_error_with_hint() {
         let failure = find("gateway-of-dreams").unwrap_err();
         assert_eq!(failure.exit().code(), 2);
-        assert!(failure.to_string().contains("meshgateways"), "{failure}");
+        assert!(failure.to_string().contains("api-resources"), "{failure}");
         assert!(!failure.to_string().contains("did you mean"), "{failure}");
-        assert!(!failure.to_string().contains("configs"), "{failure}");
         assert_eq!(find("configs").unwrap_err().exit().code(), 2);
     }
 
@@ -158,9 +148,10 @@ mod tests {
 
     #[test]
     fn shown_plurals_have_no_hyphens_and_every_spelling_is_accepted() {
-        for (kind, shown) in readable().zip(readable_plurals()) {
+        for kind in readable() {
+            let shown = plural(kind);
             assert!(!shown.contains('-'), "{shown}");
-            assert_eq!(find(shown).unwrap(), kind);
+            assert_eq!(find(&shown).unwrap(), kind);
             assert_eq!(find(kind.plural).unwrap(), kind);
         }
         assert_eq!(

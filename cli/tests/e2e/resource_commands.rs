@@ -66,6 +66,7 @@ async fn tls_secrets_are_created_listed_completed_and_deleted() {
         ("delete tlssecrets -n sales x s", "shop"),
         ("get meshhttproute s", ""),
         ("get tlss", "tlssecrets"),
+        ("get timeo", ""),
     ] {
         let script = format!(
             r#"set +e; source <(torii completions bash)
@@ -78,6 +79,12 @@ async fn tls_secrets_are_created_listed_completed_and_deleted() {
 
     run("torii delete tlssecrets shop.sales site").await;
     assert_eq!(run("torii get tlssecrets -o name").await, "");
+
+    let kinds = run("torii api-resources | tail -n +2").await;
+    assert!(kinds.lines().count() <= 30, "{kinds}");
+    assert!(!kinds.contains("TrafficRoute"), "{kinds}");
+    run(r"printf 'type: Mesh\nname: second\n' | torii apply -f -").await;
+    assert!(run("torii api-resources").await.contains("\nmeshes "));
     deployment.stop().await;
 }
 

@@ -304,6 +304,15 @@ impl RestClient {
         Ok((items, first_page.revision()?))
     }
 
+    /// Returns one resource of a kind, and their number in all meshes. The result may be stale.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn list_first(&self, kind: &Descriptor) -> Result<ResourceList<Value>, ClientError> {
+        let path = format!("/{}?size=1&consistency=stale", kind.plural);
+        self.call(HttpRequest::get(path)).await
+    }
+
     /// Returns the items of all pages, and the response with the first page.
     async fn list_pages(
         &self,

@@ -1,5 +1,7 @@
 //! The registry of all resource kinds, each as a type-erased [`KindEntry`].
 
+mod listing;
+
 use std::sync::OnceLock;
 
 use prost::Message;
@@ -21,40 +23,42 @@ use crate::{gateway_api, ignored_fields, json_kind, kinds};
 /// Every kind that this build supports, sorted by name.
 // Not a `const`, because each crate that used it would compile every decoder again.
 pub static KINDS: &[KindEntry] = &[
-    KindEntry::json::<edge::ACMECertificate>(),
+    KindEntry::json::<edge::ACMECertificate>().listed(),
     KindEntry::json::<edge::ACMEStatus>().unconfined(),
-    KindEntry::json::<kinds::AccessRole>(),
-    KindEntry::json::<kinds::AccessRoleBinding>(),
-    KindEntry::json::<edge::AuthenticationPolicy>(),
-    KindEntry::json::<edge::AuthorizationPolicy>(),
-    KindEntry::json::<gateway_api::BackendService>().unconfined(),
-    KindEntry::json::<gateway_api::BackendTLSPolicy>(),
-    KindEntry::json::<edge::BodyLimitPolicy>(),
+    KindEntry::json::<kinds::AccessRole>().listed(),
+    KindEntry::json::<kinds::AccessRoleBinding>().listed(),
+    KindEntry::json::<edge::AuthenticationPolicy>().listed(),
+    KindEntry::json::<edge::AuthorizationPolicy>().listed(),
+    KindEntry::json::<gateway_api::BackendService>()
+        .listed()
+        .unconfined(),
+    KindEntry::json::<gateway_api::BackendTLSPolicy>().listed(),
+    KindEntry::json::<edge::BodyLimitPolicy>().listed(),
     KindEntry::json::<gateway_api::CABundle>(),
-    KindEntry::json::<edge::CORSPolicy>(),
+    KindEntry::json::<edge::CORSPolicy>().listed(),
     KindEntry::policy::<kinds::CircuitBreaker>(),
-    KindEntry::json::<edge::ClientTrafficPolicy>(),
-    KindEntry::json::<edge::CompressionPolicy>(),
+    KindEntry::json::<edge::ClientTrafficPolicy>().listed(),
+    KindEntry::json::<edge::CompressionPolicy>().listed(),
     KindEntry::new::<kinds::Config>(),
     KindEntry::json::<gateway_api::ConfigMapData>(),
     KindEntry::new::<kinds::Dataplane>().unconfined(),
-    KindEntry::json::<edge::ErrorPagePolicy>(),
+    KindEntry::json::<edge::ErrorPagePolicy>().listed(),
     KindEntry::new::<kinds::ExternalService>(),
     KindEntry::json::<kinds::FailoverPort>(),
     KindEntry::policy::<kinds::FaultInjection>(),
-    KindEntry::json::<gateway_api::GRPCRoute>(),
-    KindEntry::json::<gateway_api::Gateway>(),
+    KindEntry::json::<gateway_api::GRPCRoute>().listed(),
+    KindEntry::json::<gateway_api::Gateway>().listed(),
     KindEntry::json::<gateway_api::GatewayClass>(),
     KindEntry::new::<kinds::GlobalSecret>(),
-    KindEntry::json::<edge::GlobalTrafficPolicy>(),
-    KindEntry::json::<gateway_api::HTTPRoute>(),
-    KindEntry::json::<edge::HTTPRouteFilter>(),
+    KindEntry::json::<edge::GlobalTrafficPolicy>().listed(),
+    KindEntry::json::<gateway_api::HTTPRoute>().listed(),
+    KindEntry::json::<edge::HTTPRouteFilter>().listed(),
     KindEntry::policy::<kinds::HealthCheck>(),
     KindEntry::json::<kinds::HostnameGenerator>(),
     KindEntry::json::<edge::IssuerMetadata>().unconfined(),
     KindEntry::json::<gateway_api::KubernetesNamespace>(),
     KindEntry::json::<kinds::KubernetesService>().unconfined(),
-    KindEntry::json::<gateway_api::ListenerSet>(),
+    KindEntry::json::<gateway_api::ListenerSet>().listed(),
     KindEntry::new::<kinds::Mesh>(),
     KindEntry::target_ref_policy::<kinds::MeshAccessLog>(),
     KindEntry::target_ref_policy::<kinds::MeshCircuitBreaker>(),
@@ -81,25 +85,25 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::target_ref_policy::<kinds::MeshTrafficPermission>(),
     KindEntry::json::<kinds::MeshTrust>(),
     KindEntry::json::<kinds::MeshZoneAddress>(),
-    KindEntry::json::<gateway_api::OpaqueSecret>(),
+    KindEntry::json::<gateway_api::OpaqueSecret>().listed(),
     KindEntry::policy::<kinds::ProxyTemplate>(),
     KindEntry::policy::<kinds::RateLimit>(),
-    KindEntry::json::<edge::RateLimitPolicy>(),
-    KindEntry::json::<gateway_api::ReferenceGrant>(),
+    KindEntry::json::<edge::RateLimitPolicy>().listed(),
+    KindEntry::json::<gateway_api::ReferenceGrant>().listed(),
     KindEntry::json::<edge::RetainedMatches>().unconfined(),
     KindEntry::policy::<kinds::Retry>(),
-    KindEntry::json::<kinds::RolloutStrategy>(),
+    KindEntry::json::<kinds::RolloutStrategy>().listed(),
     KindEntry::new::<kinds::Secret>(),
-    KindEntry::json::<edge::SessionPersistencePolicy>(),
-    KindEntry::json::<gateway_api::TCPRoute>(),
-    KindEntry::json::<gateway_api::TLSRoute>(),
-    KindEntry::json::<gateway_api::TLSSecret>(),
+    KindEntry::json::<edge::SessionPersistencePolicy>().listed(),
+    KindEntry::json::<gateway_api::TCPRoute>().listed(),
+    KindEntry::json::<gateway_api::TLSRoute>().listed(),
+    KindEntry::json::<gateway_api::TLSSecret>().listed(),
     KindEntry::policy::<kinds::Timeout>(),
     KindEntry::policy::<kinds::TrafficLog>(),
     KindEntry::policy::<kinds::TrafficPermission>(),
     KindEntry::policy::<kinds::TrafficRoute>(),
     KindEntry::policy::<kinds::TrafficTrace>(),
-    KindEntry::json::<gateway_api::UDPRoute>(),
+    KindEntry::json::<gateway_api::UDPRoute>().listed(),
     KindEntry::policy::<kinds::VirtualOutbound>(),
     KindEntry::json::<kinds::Workload>().unconfined(),
     KindEntry::new::<kinds::Zone>(),
@@ -188,6 +192,9 @@ pub struct KindEntry {
     pub(crate) gateway_target_system_only: bool,
     /// Applies [`TargetRefKind::check_producer`] to the fields of a spec in a namespace.
     pub(crate) check_producer: fn(&Value, &str) -> Violations,
+    /// Whether lists of kinds show it even if it is not [in use](Self::is_in_use). Other kinds work
+    /// all the same.
+    pub is_always_listed: bool,
     /// See [`JsonKind::STORED_ONLY`].
     stored_only: bool,
     validator: Validator,
@@ -220,6 +227,7 @@ impl KindEntry {
             namespace_access: NamespaceAccess::Denied,
             gateway_target_system_only: false,
             check_producer: |_, _| Violations::new(),
+            is_always_listed: false,
             stored_only: false,
             validator: Validator::Message {
                 validate: ValidatedSpec::new::<K>,
@@ -259,6 +267,12 @@ impl KindEntry {
         entry
     }
 
+    /// Declares a kind that the users of a Gateway write.
+    const fn listed(mut self) -> Self {
+        self.is_always_listed = true;
+        self
+    }
+
     /// Declares the kind as [`NamespaceAccess::Unconfined`].
     const fn unconfined(mut self) -> Self {
         self.namespace_access = NamespaceAccess::Unconfined;
@@ -276,6 +290,7 @@ impl KindEntry {
             },
             gateway_target_system_only: false,
             check_producer: |_, _| Violations::new(),
+            is_always_listed: false,
             stored_only: K::STORED_ONLY,
             validator: Validator::Json {
                 schema: json_kind::schema::<K>,

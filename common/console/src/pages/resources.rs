@@ -52,7 +52,10 @@ pub(super) fn readable_kinds(
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let [kind, mesh, search, filter] =
         ["kind", "mesh", "q", "label"].map(|name| request.parameter(name));
-    let counts = count_resources(&request).await?;
+    // A role that covers only other kinds would get an empty list.
+    let shows_all = !request.parameter("all").is_empty()
+        || !readable_kinds(&request).any(|entry| entry.is_always_listed);
+    let counts = count_resources(&request, &kind, shows_all).await?;
     let is_chosen = !kind.is_empty();
     let kind = find_kind(if is_chosen {
         &kind
@@ -101,7 +104,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     let statuses = request.rest.resource_statuses(&keys).await?;
     let body = html! {
         div.browser {
-            (kinds(counts, kind.name))
+            (kinds(counts, kind.name, shows_all))
             section.card {
                 header {
                     h2 { (kind.name) }
@@ -138,13 +141,24 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     })
 }
 
-/// Counts the resources of each kind that the user can list, sorted by kind.
-async fn count_resources(request: &PageRequest) -> Result<Vec<KindCount>, ConsoleError> {
+/// Counts the resources of each kind that the user can list, sorted by kind. Without `shows_all`, it
+/// leaves out those that are neither always listed, in use nor `selected`.
+async fn count_resources(
+    request: &PageRequest,
+    selected: &str,
+    shows_all: bool,
+) -> Result<Vec<KindCount>, ConsoleError> {
     let mut kinds = Vec::new();
     for kind in readable_kinds(request) {
         let path = format!("/{}?size=1&consistency=stale", kind.descriptor.plural);
-        let list: ResourceList<serde::de::IgnoredAny> = request.rest.get(&path).await?;
-        kinds.push((kind.descriptor.name, group(kind), list.total));
+        let list: ResourceList<Value> = request.rest.get(&path).await?;
+        if shows_all
+            || kind.is_always_listed
+            || kind.descriptor.name == selected
+            || kind.is_in_use(list.total, list.items.first())
+        {
+            kinds.push((kind.descriptor.name, group(kind), list.total));
+        }
     }
     kinds.sort_unstable();
     Ok(kinds)
@@ -161,7 +175,7 @@ fn default_kind(counts: &[KindCount]) -> &'static str {
 }
 
 /// Renders the kinds that have resources by group, and the others in a closed list.
-fn kinds(kinds: Vec<KindCount>, selected: &str) -> Markup {
+fn kinds(kinds: Vec<KindCount>, selected: &str, shows_all: bool) -> Markup {
     let (used, unused): (Vec<_>, Vec<_>) = kinds
         .into_iter()
         .partition(|(name, _, total)| *total > 0 || *name == selected);
@@ -179,7 +193,8 @@ fn kinds(kinds: Vec<KindCount>, selected: &str) -> Markup {
                 @if !members.is_empty() { p { (title) } }
                 @for (name, _, total) in members { (link(name, *total)) }
             }
-            details { summary { (unused.len()) " unused kinds" } @for (name, ..) in &unused { (link(name, 0)) } }
+            details open[shows_all] { summary { (unused.len()) " unused kinds" } @for (name, ..) in &unused { (link(name, 0)) } }
+            @if !shows_all { a href=(links::with_query("/gui/resources", &[("kind", selected), ("all", "true")])) { "Show all kinds" } }
         }
     }
 }

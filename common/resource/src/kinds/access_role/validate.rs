@@ -32,7 +32,7 @@ fn rule(rule: &AccessRule, checker: &mut FieldChecker<'_>) {
         if kind.is_none() && name != "*" {
             let similar = registry::by_any_name(name).or_else(|| registry::similar_to(name));
             let fix = similar.map_or_else(
-                || "remove it, or see `torii api-resources`".to_owned(),
+                || "remove it, or see `torii api-resources --all`".to_owned(),
                 |kind| format!("did you mean {:?}?", kind.descriptor.name),
             );
             checker.reject("", format_args!("unknown type {name:?}: {fix}"));
