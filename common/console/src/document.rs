@@ -3,6 +3,7 @@
 use axum::http::Request;
 use axum::http::header::ETAG;
 use serde_json::Value;
+use torii_resource::format::gateway_api::to_manifest;
 use torii_resource::format::yaml;
 use torii_resource::http_path::encode_segment;
 use torii_resource::redact::{MASK, mask_document};
@@ -35,6 +36,19 @@ pub(crate) struct DisplayedResource {
     /// Whether anything was masked, so that the text cannot be applied.
     pub(crate) is_masked: bool,
     pub(crate) etag: String,
+    document: Value,
+}
+
+impl DisplayedResource {
+    /// Gives a Gateway API object or an edge policy the form in which users write it.
+    pub(crate) fn into_written_form(mut self) -> Self {
+        if let Some(manifest) = to_manifest(&self.document)
+            && let Ok(text) = yaml::to_text(&manifest)
+        {
+            self.yaml = text;
+        }
+        self
+    }
 }
 
 pub(crate) fn find_kind(name: &str) -> Result<&'static Descriptor, ConsoleError> {
@@ -131,6 +145,7 @@ pub(crate) fn display(kind: &str, mut document: Value) -> DisplayedResource {
         yaml: yaml::to_text(&document).unwrap_or_else(|error| format!("# {error}")),
         is_masked: !is_open || !masked.newly_masked.is_empty() || !masked.already_masked.is_empty(),
         etag: String::new(),
+        document,
     }
 }
 
@@ -139,6 +154,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_gateway_api_kinds_are_edited_as_manifests() {
+        for (kind, line) in [("HTTPRoute", "namespace: shop"), ("Mesh", "type: Mesh")] {
+            let document = json!({"type": kind, "name": "web.shop", "spec": {}});
+            let text = display(kind, document).into_written_form().yaml;
+            assert!(text.contains(line), "{text}");
+        }
+    }
 
     #[test]
     fn secrets_and_inline_keys_are_masked() {

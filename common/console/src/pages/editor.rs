@@ -96,7 +96,7 @@ pub(super) async fn open(request: PageRequest) -> PageResult {
     if address.name.is_empty() {
         form.text = examples::for_kind(&request, address.kind).await?;
     } else {
-        let stored = address.read(&request, "").await?;
+        let stored = address.read(&request, "").await?.into_written_form();
         request.require_access(AccessVerb::Update, &address).await?;
         if stored.is_masked {
             let detail = format!(
@@ -316,7 +316,7 @@ async fn conflict(
     form: &mut EditForm,
 ) -> Option<Feedback> {
     let stored = match address.read(request, "").await {
-        Ok(stored) if stored.etag != form.etag => stored,
+        Ok(stored) if stored.etag != form.etag => stored.into_written_form(),
         Err(error) if error.status == StatusCode::NOT_FOUND => {
             let reason = "someone deleted this resource; to create it again, copy your text into a new resource";
             return Some(invalid(StatusCode::CONFLICT, 0, reason.to_owned()));
