@@ -47,7 +47,7 @@ module.exports = (deployment, { edit, expectStatus, follow, inspect, press, see 
     await inspect("edit-plan-breaking");
     await page.getByLabel("I accept these failures").check();
     await press("Apply anyway");
-    await see("This change requires a rollout");
+    await see("This would bypass a required RolloutStrategy");
     await expectStatus(409);
     await follow("Cancel");
   });

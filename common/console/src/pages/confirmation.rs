@@ -73,7 +73,7 @@ pub(super) fn is_required(error: &ConsoleError) -> bool {
 /// Renders the refusal.
 pub(super) fn notice(error: &ConsoleError) -> Markup {
     let title = if lacks(error, EMERGENCY_HEADER) {
-        "This change requires a rollout"
+        "This would bypass a required RolloutStrategy"
     } else {
         "This change would open protected requests"
     };
