@@ -13,6 +13,7 @@ mod global_traffic;
 mod key_set;
 mod limits;
 mod reference;
+mod requests;
 mod responses;
 mod retained;
 mod target;
@@ -48,6 +49,7 @@ pub use global_traffic::{
 pub use key_set::{IssuerProtocol, KeyServer, KeySetSource};
 pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
 pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
+pub use requests::{ACCESS_LOG_FIELDS, GatewayAccessLog, GatewayRetry, GatewayTimeouts};
 pub use responses::{
     CORSPolicy, CompressionPolicy, DirectResponse, Encoding, ErrorPage, ErrorPagePolicy,
     HTTPRouteFilter, MAX_PAGE_BYTES, MAX_RESPONSE_BYTES, Maintenance, PageSource, RegexRewrite,

@@ -22,7 +22,7 @@ use torii_ir::edge::{
     SharedRateLimit,
 };
 use torii_ir::tls::CaBundle;
-use torii_ir::{PathRewrite, Secret, SecretName, Source};
+use torii_ir::{ClientTimeouts, PathRewrite, Secret, SecretName, Source};
 use torii_resource::ResourceKey;
 use torii_resource::edge::{Exemptions, Requests};
 use torii_resource::gateway_api::{BackendRef, CorsFilter};
@@ -156,6 +156,8 @@ pub struct ResolvedClientTraffic {
     pub settings: ClientSettings,
     /// If set, HTTPS listeners also serve HTTP/3, and advertise this port or else their own.
     pub http3: Option<Option<u32>>,
+    /// The timeouts of client connections, if it sets any.
+    pub timeouts: Option<Box<ClientTimeouts>>,
     /// The CAs of client certificates.
     pub client_ca: Option<Arc<CaBundle>>,
     /// Whether a client may have no certificate.

@@ -19,8 +19,8 @@ pub use access::{
     JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
 };
 pub use client::{
-    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, RequestRules, TlsVersion, TrustedProxies,
-    Underscores,
+    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, RequestRules, RouteDefaults, TlsVersion,
+    TrustedProxies, Underscores,
 };
 pub use guard::{Guards, PathGuard};
 

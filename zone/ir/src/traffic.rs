@@ -92,6 +92,39 @@ impl Retry {
     pub const IDEMPOTENT_METHODS: [&str; 6] = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"];
     /// The additional condition for safe methods: connection resets, 502, 503 and 504.
     pub const SAFE_METHOD_CONDITION: &str = "gateway-error";
+    /// The retry conditions under which no backend has received the request.
+    pub const UNSENT_CONDITIONS: [&str; 3] =
+        ["connect-failure", "refused-stream", "reset-before-request"];
+
+    /// Returns the retries of Gateway API: any unsent request, and an idempotent one after a reset or one of
+    /// `codes`. `base` is as in [`BackOff`].
+    pub fn idempotent(
+        source: Source,
+        attempts: u32,
+        codes: Vec<u32>,
+        base: Option<Duration>,
+    ) -> Self {
+        // The backend may have processed these requests. `reset` includes the timeout of an attempt.
+        let mut idempotent_retry_on = vec!["reset".to_owned()];
+        if !codes.is_empty() {
+            idempotent_retry_on.push("retriable-status-codes".to_owned());
+        }
+        Self {
+            sources: vec![source],
+            retries: Some(attempts),
+            retry_on: Self::UNSENT_CONDITIONS.map(str::to_owned).into(),
+            safe_methods: false,
+            zone_failover: false,
+            status_codes: codes,
+            methods: Vec::new(),
+            per_try_timeout: None,
+            back_off: base.map(|base| BackOff { base, max: None }),
+            options: RetryOptions {
+                idempotent_retry_on,
+                ..RetryOptions::default()
+            },
+        }
+    }
 }
 
 /// The exponential delay between attempts.

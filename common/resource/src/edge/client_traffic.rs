@@ -4,13 +4,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::values::size;
-use super::{NameRef, TargetReference};
+use super::{GatewayAccessLog, GatewayRetry, GatewayTimeouts, NameRef, TargetReference};
 use crate::json_kind::IntOrString;
 use crate::validation::FieldChecker;
 
 const MAX_UPGRADES: usize = 32;
 
-/// Sets how a gateway treats the connections of clients. A change drains the affected connections.
+/// Sets how a gateway treats the connections and requests of clients. A change can drain the affected connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientTrafficPolicy {
@@ -48,6 +48,15 @@ pub struct ClientTrafficPolicy {
     /// The TLS versions, and when certificates are loaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<ClientTls>,
+    /// The timeouts of requests and client connections. Those of a rule override them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<GatewayTimeouts>,
+    /// The retries of the rules that have no `retry`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<GatewayRetry>,
+    /// Logs each request as JSON. Write `accessLog: {}` for standard output.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access_log: Option<GatewayAccessLog>,
 }
 
 /// The proxies in front of a gateway.
@@ -231,6 +240,13 @@ impl ClientTrafficPolicy {
                     "needs caRef",
                 );
             },
+        );
+        checker.optional("timeouts", self.timeouts.as_ref(), GatewayTimeouts::check);
+        checker.optional("retry", self.retry.as_ref(), GatewayRetry::check);
+        checker.optional(
+            "accessLog",
+            self.access_log.as_ref(),
+            GatewayAccessLog::check,
         );
         // The redirect of a path that starts with two slashes would lead to another host.
         checker.reject_if(

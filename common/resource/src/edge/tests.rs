@@ -55,6 +55,11 @@ ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name
 ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name: a}], clientAddress: {trustedSources: [10.0.0.1], header: Host}}
 ClientTrafficPolicy spec.clientAddress.header {targetRefs: [{kind: Gateway, name: a}], clientAddress: {trustedSources: [10.0.0.1], header: a, proxyProtocol: true}}
 ClientTrafficPolicy spec.http3 {targetRefs: [{kind: Gateway, name: a}], http3: {}, clientAddress: {trustedSources: [10.0.0.1], proxyProtocol: true}}
+ClientTrafficPolicy spec.timeouts.request {targetRefs: [{kind: Gateway, name: a}], timeouts: {request: 25h}}
+ClientTrafficPolicy spec.timeouts.requestHeaders {targetRefs: [{kind: Gateway, name: a}], timeouts: {requestHeaders: 0s}}
+ClientTrafficPolicy spec.retry.codes[0] {targetRefs: [{kind: Gateway, name: a}], retry: {codes: [200]}}
+ClientTrafficPolicy spec.accessLog.path {targetRefs: [{kind: Gateway, name: a}], accessLog: {path: /var/lib/torii/audit.log}}
+ClientTrafficPolicy spec.accessLog.path {targetRefs: [{kind: Gateway, name: a}], accessLog: {path: access.log}}
 CompressionPolicy spec.encodings[1] {encodings: [br, br]}
 CORSPolicy spec.allowOrigins[0] {allowOrigins: ['*'], allowCredentials: true}
 CORSPolicy spec.allowOrigins[0] {allowOrigins: ['https://a.example/']}

@@ -1,10 +1,14 @@
 //! Resolves a ClientTrafficPolicy.
 
+use std::sync::Arc;
+
 use torii_ir::edge as ir;
+use torii_ir::{AccessLog, ClientTimeouts, Duration, LogSink, LogValue, Retry, Sourced};
 use torii_resource::edge as spec;
+use torii_resource::json_kind::GoDuration;
 
 use super::ResolvedClientTraffic;
-use super::compile::{PolicyReader, ranges, size};
+use super::compile::{PolicyReader, duration, ranges, size};
 use crate::reference::ApiFailure;
 
 impl PolicyReader<'_, '_> {
@@ -21,6 +25,7 @@ impl PolicyReader<'_, '_> {
             spec::TlsVersion::Tls12 => ir::TlsVersion::Tls12,
             spec::TlsVersion::Tls13 => ir::TlsVersion::Tls13,
         };
+        let timeouts = spec.timeouts.unwrap_or_default();
         let settings = ir::ClientSettings {
             source: Some(self.source.clone()),
             sets_forwarded_headers: headers.forwarded.map_or_else(
@@ -58,14 +63,70 @@ impl PolicyReader<'_, '_> {
                 .and_then(|bytes| bytes.div_ceil(1_024).try_into().ok()),
             min_tls: tls.min_version.map(version),
             max_tls: tls.max_version.map(version),
+            route_defaults: self.route_defaults(&timeouts, spec.retry).map(Arc::new),
+            access_log: spec.access_log.map(|log| Arc::new(self.access_log(&log))),
         };
         Ok(ResolvedClientTraffic {
             settings,
+            timeouts: self.client_timeouts(&timeouts).map(Box::new),
             loads_on_demand: tls.certificate_loading == Some(spec::CertificateLoading::OnDemand),
             http3: spec.http3.map(|http3| http3.advertised_port),
             client_ca: self.ca("clientCertificate.caRef", certificate.ca_ref.as_ref())?,
             is_certificate_optional: certificate.mode
                 == Some(spec::ClientCertificateMode::Optional),
         })
+    }
+
+    fn route_defaults(
+        &self,
+        timeouts: &spec::GatewayTimeouts,
+        retry: Option<spec::GatewayRetry>,
+    ) -> Option<ir::RouteDefaults> {
+        let defaults = ir::RouteDefaults {
+            request_timeout: self.timeout("request", timeouts.request),
+            stream_idle_timeout: self.timeout("streamIdle", timeouts.stream_idle),
+            retry: retry.map(|retry| {
+                Retry::idempotent(
+                    self.source.resource.field("spec.retry"),
+                    retry.attempts.unwrap_or(1),
+                    retry.codes,
+                    retry.backoff.map(duration),
+                )
+            }),
+        };
+        (defaults != ir::RouteDefaults::default()).then_some(defaults)
+    }
+
+    fn client_timeouts(&self, timeouts: &spec::GatewayTimeouts) -> Option<ClientTimeouts> {
+        if timeouts.connection_idle.is_none() && timeouts.request_headers.is_none() {
+            return None;
+        }
+        Some(ClientTimeouts {
+            idle: self.timeout("connectionIdle", timeouts.connection_idle),
+            request_headers: self.timeout("requestHeaders", timeouts.request_headers),
+            stream_idle: None,
+            request: None,
+        })
+    }
+
+    fn timeout(&self, field: &str, value: Option<GoDuration>) -> Option<Sourced<Duration>> {
+        Some(Sourced {
+            value: duration(value?),
+            source: Some(self.source.resource.field(format!("spec.timeouts.{field}"))),
+        })
+    }
+
+    fn access_log(&self, log: &spec::GatewayAccessLog) -> AccessLog {
+        let fields = spec::ACCESS_LOG_FIELDS
+            .map(|(key, value)| (key.to_owned(), LogValue::Text(value.to_owned())));
+        AccessLog {
+            source: self.source.resource.field("spec.accessLog"),
+            sink: LogSink::File {
+                path: log.path().to_owned(),
+                format: LogValue::Map(fields.into()),
+                omit_empty_values: true,
+            },
+            conditions: Vec::new(),
+        }
     }
 }

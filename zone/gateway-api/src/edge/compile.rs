@@ -370,7 +370,7 @@ pub(super) fn size(valid: Option<&IntOrString>) -> Option<u64> {
     values::size(valid?).ok()
 }
 
-fn duration(valid: GoDuration) -> Duration {
+pub(super) fn duration(valid: GoDuration) -> Duration {
     Duration::from_millis((valid.nanos / 1_000_000).try_into().unwrap_or_default())
 }
 

@@ -1,12 +1,13 @@
 //! How a filter chain treats the connections of clients.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use serde::Serialize;
 
 use super::ranges;
-use crate::{HttpSettings, Source, is_default};
+use crate::{AccessLog, Duration, HttpSettings, Retry, Source, Sourced, is_default};
 
 /// The headers with which proxies describe a client, other than `X-Forwarded-Proto`, which Envoy maintains.
 /// They are removed unless the client is a trusted proxy. Envoy then starts a new `X-Forwarded-For`.
@@ -72,6 +73,24 @@ pub struct ClientSettings {
     /// `None` selects TLS 1.3.
     #[serde(skip_serializing_if = "is_default")]
     pub max_tls: Option<TlsVersion>,
+    /// An input of translation. The routes have the final values.
+    #[serde(skip)]
+    pub route_defaults: Option<Arc<RouteDefaults>>,
+    /// Translation adds it to the [logs of each proxy](crate::Proxy::chain_logs).
+    #[serde(skip_serializing_if = "is_default")]
+    pub access_log: Option<Arc<AccessLog>>,
+}
+
+/// The values for the routes of a chain. A rule and the targetRef policies override them, and they
+/// override the source/destination policies.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RouteDefaults {
+    /// Zero disables it.
+    pub request_timeout: Option<Sourced<Duration>>,
+    /// Zero disables it.
+    pub stream_idle_timeout: Option<Sourced<Duration>>,
+    /// Zero retries disable them.
+    pub retry: Option<Retry>,
 }
 
 /// What a chain does with the paths, header names and upgrades of requests (decision 052).

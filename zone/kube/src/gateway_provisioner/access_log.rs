@@ -5,28 +5,11 @@ use kube::core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use torii_resource::edge::ACCESS_LOG_FIELDS;
 use torii_resource::meta::label;
 
 use crate::cluster::{FIELD_MANAGER, MANAGED_BY_LABEL};
 use crate::gateway_instance::GatewayWorkload;
-
-/// The fields of a JSON line. `torii migrate verify` reads `method`, `authority` and `path`.
-const JSON_FIELDS: [(&str, &str); 14] = [
-    ("time", "%START_TIME%"),
-    ("client", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
-    ("method", "%REQ(:METHOD)%"),
-    ("authority", "%REQ(:AUTHORITY)%"),
-    ("path", "%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%"),
-    ("protocol", "%PROTOCOL%"),
-    ("status", "%RESPONSE_CODE%"),
-    ("flags", "%RESPONSE_FLAGS%"),
-    ("bytes_received", "%BYTES_RECEIVED%"),
-    ("bytes_sent", "%BYTES_SENT%"),
-    ("duration_ms", "%DURATION%"),
-    ("backend", "%UPSTREAM_HOST%"),
-    ("request_id", "%REQ(X-REQUEST-ID)%"),
-    ("user_agent", "%REQ(USER-AGENT)%"),
-];
 
 /// Format of the access log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
@@ -84,7 +67,8 @@ pub(super) fn build(
         AccessLogFormat::Disabled => return None,
         AccessLogFormat::Text => {}
         AccessLogFormat::Json => {
-            let fields = JSON_FIELDS.map(|(key, value)| json!({ "key": key, "value": value }));
+            let fields =
+                ACCESS_LOG_FIELDS.map(|(key, value)| json!({ "key": key, "value": value }));
             file["format"] = json!({ "type": "Json", "json": fields, "omitEmptyValues": true });
         }
     }

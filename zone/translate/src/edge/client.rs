@@ -111,6 +111,11 @@ impl PortClients {
                 .proxy_protocol = true;
         }
         let (policy, traffic) = selected?;
+        if let Some(timeouts) = &traffic.timeouts
+            && matches!(chain.traffic, ir::Traffic::Http { .. })
+        {
+            add_timeouts(timeouts, chain);
+        }
         for (other, _) in listeners
             .iter()
             .filter_map(|own| select(*own))
@@ -175,6 +180,19 @@ impl PortClients {
             is_optional: traffic.is_certificate_optional,
         });
         Some((name, secret))
+    }
+}
+
+/// Sets the timeouts of client connections that no MeshTimeout has set.
+fn add_timeouts(defaults: &ir::ClientTimeouts, chain: &mut ir::Chain) {
+    let timeouts = chain.timeouts.get_or_insert_with(|| defaults.clone());
+    if timeouts.idle.is_none() {
+        timeouts.idle.clone_from(&defaults.idle);
+    }
+    if timeouts.request_headers.is_none() {
+        timeouts
+            .request_headers
+            .clone_from(&defaults.request_headers);
     }
 }
 

@@ -69,6 +69,15 @@ impl ProxyTranslator {
         };
         self.telemetry
             .apply(&described, self.trace.as_ref(), &mut node, report);
+        for chain in self.served().flat_map(|listener| &listener.chains) {
+            if let Some(log) = chain.client.access_log.as_deref() {
+                // The chains of one listener share their key.
+                let logs = node.chain_logs.entry(chain.log_key()).or_default();
+                if !logs.contains(log) {
+                    logs.push(log.clone());
+                }
+            }
+        }
         node
     }
 

@@ -57,6 +57,7 @@ pub(super) fn update(table: &mut TableBuilder<'_>, context: GroupContext<'_>, ho
         let source = RouteContext {
             table: &context.group.routes,
             listener: host.listener,
+            defaults: context.chain.client.route_defaults.as_deref(),
             upstreams: &context.view.upstreams,
             secure: context.secure,
         };
@@ -83,6 +84,7 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
         HeaderAction::AddIfAbsent,
     );
     let zone_failover = context.view.upstreams.prefers_local_zone();
+    let defaults = context.chain.client.route_defaults.as_deref();
     TableListener {
         source: listener::source(context.gateway, listener),
         port: listener.spec.port,
@@ -94,7 +96,8 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
             values: hsts.into_iter().filter(|_| context.secure).collect(),
             ..ir::HeaderEdits::default()
         },
-        common_retry: policies::common_retry(&listener.policies, zone_failover).map(Arc::new),
+        common_retry: policies::common_retry(&listener.policies, defaults, zone_failover)
+            .map(Arc::new),
         fallback: Some(Fallback::NotFound),
         edge: edge::kuma::listener_edge(context.view, context.group, listener, context.chain),
     }

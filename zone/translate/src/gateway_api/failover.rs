@@ -41,9 +41,6 @@ const MYSQL_PORT: u32 = 3306;
 const MAX_PRIORITY: u32 = 128;
 /// Two attempts in this zone, and two in each of the next two.
 const RETRIES: u32 = 5;
-/// The retry conditions under which no backend has received the request.
-pub(super) const RETRY_ON_UNSENT: [&str; 3] =
-    ["connect-failure", "refused-stream", "reset-before-request"];
 
 /// Returns the failover of the Gateway that a group serves, if it can have any effect.
 pub(super) fn of(view: &GatewayGroupView) -> Option<&ResolvedFailover> {
@@ -393,7 +390,7 @@ pub(super) fn retry(failover: &ResolvedFailover, retry: Option<ir::Retry>) -> ir
         back_off: None,
         options: ir::RetryOptions::default(),
     });
-    for condition in RETRY_ON_UNSENT {
+    for condition in ir::Retry::UNSENT_CONDITIONS {
         if !retry.retry_on.iter().any(|own| own == condition) {
             retry.retry_on.push(condition.to_owned());
         }

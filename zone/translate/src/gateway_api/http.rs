@@ -65,6 +65,8 @@ struct TableContext<'a> {
     api: &'a ApiGatewayView,
     /// The policies of the listener that is being translated, or else those that all have.
     policies: &'a Arc<ListenerPolicies>,
+    /// The values of the filter chain's ClientTrafficPolicy.
+    defaults: Option<&'a ir::edge::RouteDefaults>,
     table: &'a str,
 }
 
@@ -111,6 +113,7 @@ impl HttpTables {
                 view,
                 api,
                 policies: &api.policies,
+                defaults: chain.chain.client.route_defaults.as_deref(),
                 table: &chain.table,
             };
             let secure = chain.listeners.iter().find(|own| own.protocol.is_tls());

@@ -19,6 +19,7 @@ pub(crate) use crate::policy::context::PolicyTarget;
 /// are the fields of [`PolicyContext`].
 pub(crate) fn route(
     policies: &ListenerPolicies,
+    defaults: Option<&ir::edge::RouteDefaults>,
     routes: &[Arc<TargetRefPolicy>],
     backends: &[PolicyTarget<'_>],
     prefers_local_zone: bool,
@@ -28,6 +29,7 @@ pub(crate) fn route(
     let context = PolicyContext {
         scope: PolicyScope::Listener {
             policies,
+            defaults,
             prefers_local_zone,
         },
         backends,
@@ -41,10 +43,12 @@ pub(crate) fn route(
 /// Returns the retries that most routes of a MeshGateway's listener have.
 pub(crate) fn common_retry(
     policies: &ListenerPolicies,
+    defaults: Option<&ir::edge::RouteDefaults>,
     prefers_local_zone: bool,
 ) -> Option<ir::Retry> {
     let scope = PolicyScope::Listener {
         policies,
+        defaults,
         prefers_local_zone,
     };
     retry::for_host(scope, None)

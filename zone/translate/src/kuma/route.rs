@@ -33,6 +33,8 @@ pub(crate) struct RouteContext<'a> {
     pub(crate) table: &'a str,
     /// The listener of the virtual host. Only its tags and policies are read.
     pub(crate) listener: &'a ListenerView,
+    /// The values of the filter chain's ClientTrafficPolicy.
+    pub(crate) defaults: Option<&'a ir::edge::RouteDefaults>,
     /// Only the kind and protocol of the route's destinations are read.
     pub(crate) upstreams: &'a UpstreamView,
     /// Whether the listener terminates TLS.
@@ -189,6 +191,7 @@ pub(crate) fn traffic_policy(
     let zone_failover = context.upstreams.prefers_local_zone();
     policies::route(
         &context.listener.policies,
+        context.defaults,
         routes,
         &targets,
         zone_failover,

@@ -34,6 +34,8 @@ pub(crate) enum PolicyScope<'a> {
     /// A listener of a gateway.
     Listener {
         policies: &'a ListenerPolicies,
+        /// The values of the filter chain's ClientTrafficPolicy.
+        defaults: Option<&'a ir::edge::RouteDefaults>,
         /// Whether the Mesh prefers the local zone.
         prefers_local_zone: bool,
     },
@@ -69,6 +71,14 @@ pub(crate) struct RuleValues {
 }
 
 impl<'a> PolicyContext<'a> {
+    /// Returns the values of a gateway's ClientTrafficPolicy.
+    pub(crate) fn defaults(&self) -> Option<&'a ir::edge::RouteDefaults> {
+        match self.scope {
+            PolicyScope::Listener { defaults, .. } => defaults,
+            PolicyScope::Outbound { .. } => None,
+        }
+    }
+
     /// Returns the targetRef policies that select the listener or the sidecar.
     pub(crate) fn matched(&self) -> &'a MatchedPolicies {
         match self.scope {

@@ -36,6 +36,7 @@ pub(super) fn needs_zone_failover(context: &PolicyContext<'_>) -> bool {
         PolicyScope::Listener {
             policies,
             prefers_local_zone,
+            ..
         } => context.backends.iter().any(|backend| {
             let strategy = policies
                 .matched

@@ -55,6 +55,7 @@ fn from_policies(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Optio
     context
         .merged::<MeshRetry>(report)
         .and_then(|merged| mesh::for_route(&merged, mesh_protocol, legacy.as_ref()))
+        .or_else(|| context.defaults()?.retry.clone())
         .or(legacy)
 }
 

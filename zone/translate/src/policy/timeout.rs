@@ -52,7 +52,14 @@ pub(super) fn for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -
         };
     }
     let mesh = Values::of(context.merged::<MeshTimeout>(report));
-    let legacy = legacy_for_route(context, report);
+    let mut legacy = legacy_for_route(context, report);
+    if let Some(gateway) = context.defaults() {
+        legacy.request = gateway.request_timeout.clone().unwrap_or(legacy.request);
+        legacy.stream_idle = gateway
+            .stream_idle_timeout
+            .clone()
+            .unwrap_or(legacy.stream_idle);
+    }
     let mut stream_idle = mesh.stream_idle.unwrap_or(legacy.stream_idle);
     // A rule has no field for the idle timeout, which must not end its requests sooner.
     if let Some(own) = own.as_ref().filter(|own| ends_sooner(&stream_idle, own)) {
@@ -208,8 +215,12 @@ fn report_shorter_idle_timeout(
         xds_name,
         resource: &source.resource.key(),
     };
+    let idle_field = match source.resource.kind {
+        "ClientTrafficPolicy" => "timeouts.streamIdle",
+        _ => "http.streamIdleTimeout",
+    };
     let reason = format!(
-        "exceeds the stream idle timeout of {} ({origin}), so a request fails if its backend sends nothing for that long: set http.streamIdleTimeout to at least {}",
+        "exceeds the stream idle timeout of {} ({origin}), so a request fails if its backend sends nothing for that long: set {idle_field} to at least {}",
         idle.value, request.value
     );
     report.note(location, &*source.field, reason);

@@ -88,32 +88,14 @@ pub(super) fn common_retry(context: TableContext<'_>) -> Option<ir::Retry> {
 fn scope(context: TableContext<'_>) -> PolicyScope<'_> {
     PolicyScope::Listener {
         policies: context.policies,
+        defaults: context.defaults,
         prefers_local_zone: context.view.upstreams.prefers_local_zone(),
     }
 }
 
 fn own_retry(spec: &ResolvedRetry, source: Source) -> ir::Retry {
-    // The backend may have processed these requests. `reset` includes the timeout of an attempt.
-    let mut idempotent_retry_on = vec!["reset".to_owned()];
-    if !spec.codes.is_empty() {
-        idempotent_retry_on.push("retriable-status-codes".to_owned());
-    }
     let base = spec.backoff.and_then(|time| duration(time).nonzero());
-    ir::Retry {
-        sources: vec![source],
-        retries: Some(spec.attempts),
-        retry_on: failover::RETRY_ON_UNSENT.map(str::to_owned).into(),
-        safe_methods: false,
-        zone_failover: false,
-        status_codes: spec.codes.clone(),
-        methods: Vec::new(),
-        per_try_timeout: None,
-        back_off: base.map(|base| ir::BackOff { base, max: None }),
-        options: ir::RetryOptions {
-            idempotent_retry_on,
-            ..ir::RetryOptions::default()
-        },
-    }
+    ir::Retry::idempotent(source, spec.attempts, spec.codes.clone(), base)
 }
 
 /// Returns the timeout of the whole request and the field that decides it, if the rule has one.

@@ -56,6 +56,7 @@ fn translated(specs: &[(u64, Vec<Vec<Match>>)]) -> Vec<Route> {
     let context = RouteContext {
         table: "table",
         listener: &view.listeners[0],
+        defaults: None,
         upstreams: &view.upstreams,
         secure: false,
     };

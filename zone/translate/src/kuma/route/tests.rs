@@ -81,6 +81,7 @@ fn translated(rules: Vec<RuleSpec>) -> (Vec<(PathMatch, Option<PathRewrite>)>, V
     let context = RouteContext {
         table: "table",
         listener: &view.listeners[0],
+        defaults: None,
         upstreams: &view.upstreams,
         secure: false,
     };

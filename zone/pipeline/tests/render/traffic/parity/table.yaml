@@ -368,6 +368,34 @@ sections:
     expect:
       config: {connectTimeout: 2s, route.idleTimeout: 1800s}
       requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 60000': 1}}]
+  - name: A ClientTrafficPolicy sets timeouts and an access log.
+    given:
+      resources:
+      - type: ClientTrafficPolicy
+        on_gateway: {timeouts: {request: 60s, streamIdle: 70s, connectionIdle: 80s, requestHeaders: 7s}, accessLog: {path: /tmp/access.log}}
+    expect:
+      may_report: [Affected=True]
+      config:
+        route.timeout: 60s
+        route.idleTimeout: 70s
+        typedConfig.commonHttpProtocolOptions.idleTimeout: 80s
+        requestHeadersTimeout: 7s
+        accessLog.typedConfig.path: /tmp/access.log
+  - name: A MeshTimeout overrides only the timeouts of a ClientTrafficPolicy that it sets.
+    given:
+      resources:
+      - {type: ClientTrafficPolicy, on_gateway: {timeouts: {request: 60s, streamIdle: 70s}}}
+      - {type: MeshTimeout, to: {http: {requestTimeout: 7s}}}
+    expect: {may_report: [Affected=True], config: {route.timeout: 7s, route.idleTimeout: 70s}}
+  - name: A ClientTrafficPolicy retries idempotent requests.
+    given:
+      routes: [{prefix: /503}]
+      resources: [{type: ClientTrafficPolicy, on_gateway: {retry: {attempts: 2, codes: [503], backoff: 1ms}}}]
+    expect:
+      may_report: [Affected=True]
+      requests:
+      - {send: GET /503, status: 503, backend: {GET /503: 3}}
+      - {send: POST /503, status: 503, backend: {POST /503: 1}}
   - name: A Retry applies.
     given:
       routes: [{prefix: /503}]
