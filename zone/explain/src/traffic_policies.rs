@@ -15,7 +15,7 @@ fn is_target_ref(source: &Source) -> bool {
     source.field.starts_with("spec.")
 }
 
-/// Returns one line per item of a targetRef policy, with the fields of it that apply.
+/// Returns one line per ClientTrafficPolicy or item of a targetRef policy, with the fields of it that apply.
 pub(crate) fn set_by(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>]) -> Vec<String> {
     let timeouts = [&traffic.request_timeout, &traffic.stream_idle_timeout];
     let mut sources: Vec<&Source> = timeouts
@@ -42,7 +42,11 @@ pub(crate) fn set_by(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>])
     }
     let mut by_item: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
     for source in sources.into_iter().filter(|source| is_target_ref(source)) {
-        if let Some((item, field)) = source.field.split_once(".default.") {
+        let separator = match source.resource.kind {
+            "ClientTrafficPolicy" => ".",
+            _ => ".default.",
+        };
+        if let Some((item, field)) = source.field.split_once(separator) {
             by_item
                 .entry((&source.resource, item))
                 .or_default()
