@@ -3,7 +3,7 @@
     chaos/run BIN_DIR chaos/kubernetes/conformance/run.py [TEST...]
 
 BIN_DIR contains `torii` and `torii-kube`. Each TEST is the short name of a test. By default all tests run, and the
-suite's report must show that all of them passed except HTTPRouteRetry.
+suite's report must show that all of them passed except HTTPRouteBackendURLRewrite.
 
 Requires root, apt, micromamba and Go. The report and all logs are saved in `target/cluster/gateway-api`. With
 TORII_CLUSTER_SHELL=1, a shell with `kubectl` opens before the cluster is removed.
@@ -21,14 +21,13 @@ from chaos.kubernetes.cluster import Clusters, enter_namespaces, prepare
 from chaos.kubernetes.conformance.images import import_images
 from chaos.kubernetes.gateway_api import download, install_with_gateway_api
 
-# The core and extended tests that must pass. The profiles share tests, so these are 128 of 129 distinct ones. The other
-# one is HTTPRouteRetry, which needs a field that the standard CRD does not have.
+# The core and extended tests that must pass. The profiles share tests.
 PROFILES = {
-    "GATEWAY-HTTP": (36, 57),
-    "GATEWAY-GRPC": (14, 11),
-    "GATEWAY-TLS": (19, 16),
-    "GATEWAY-TCP": (18, 11),
-    "GATEWAY-UDP": (19, 11),
+    "GATEWAY-HTTP": (40, 63),
+    "GATEWAY-GRPC": (17, 13),
+    "GATEWAY-TLS": (21, 18),
+    "GATEWAY-TCP": (20, 11),
+    "GATEWAY-UDP": (21, 11),
 }
 VERSION = re.search(r"appVersion: (.*)", (REPO_ROOT / "deploy/helm/torii/Chart.yaml").read_text())[1]
 REPORT = f"standard-v{VERSION}-default-report.yaml"
@@ -83,7 +82,7 @@ def main():
     clusters = Clusters()
     try:
         cluster = install_with_gateway_api(clusters.start())
-        import_images(cluster, source, {"echo-basic": programs / "echo-basic", "coredns": shutil.which("coredns")})
+        import_images(cluster, source, {"echo-basic": programs / "echo-basic"})
         code, passed = run_suite(cluster, tests)
         problems = [f"{test} failed, was skipped or does not exist" for test in tests if test not in passed]
         if code:

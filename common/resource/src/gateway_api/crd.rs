@@ -1,5 +1,5 @@
-//! The defaults and validation rules of the standard CRDs of Gateway API 1.6.3, and of `retry` and
-//! `externalAuth` from 1.7. `torii apply` passes no API server, so the control plane applies them itself.
+//! The defaults and validation rules of the standard CRDs of Gateway API 1.7.1, and of the experimental
+//! `externalAuth`. `torii apply` passes no API server, so the control plane applies them itself.
 //!
 //! `zone/kube/tests/real/gateway_crds.rs` compares the results with those of a real API server.
 

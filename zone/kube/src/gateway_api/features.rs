@@ -1,8 +1,8 @@
 //! The Gateway API features that Torii's GatewayClasses publish.
 
 /// The names for `status.supportedFeatures`, which the API requires to be sorted. The conformance
-/// suite runs the tests of exactly these. Retries have their names of 1.7, because the standard CRDs of
-/// 1.6 drop their field. `HTTPRouteExternalAuth` is missing because 1.6 has no such feature.
+/// suite runs the tests of exactly these. `HTTPRouteExternalAuth` is missing because the standard CRDs
+/// do not have its filter.
 pub(super) const SUPPORTED_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
     "BackendTLSPolicySANValidation",

@@ -34,7 +34,7 @@ fn kinds_are_picked_up_when_their_crds_are_installed() {
     fixture.wait_for_output(&route_field("web", "Accepted", "status"), "True");
     apply_kuma_kind("older", 8082);
 
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.apply(
         "---
 { apiVersion: gateway.networking.k8s.io/v1, kind: TCPRoute, metadata: { name: db },

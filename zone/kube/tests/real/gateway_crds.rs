@@ -18,7 +18,7 @@ const CASES: &str = include_str!("gateway_crds.yaml");
 #[ignore = "needs Kubernetes, Go"]
 fn control_plane_stores_and_rejects_what_the_api_server_does() {
     let fixture = Fixture::new(70);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
 
     let mut specs = conformance_specs();
     let cases: BTreeMap<String, Vec<Value>> = serde_saphyr::from_str(CASES).unwrap();
@@ -63,8 +63,7 @@ fn download_suite() -> PathBuf {
     String::from_utf8(output.stdout).unwrap().trim().into()
 }
 
-/// Returns the kinds and specs in the suite's manifests, except those with `retry`, which Torii has
-/// from a later release.
+/// Returns the kinds and specs in the suite's manifests.
 fn conformance_specs() -> Vec<(String, Value)> {
     let source = download_suite();
     let files = ["base", "tests"].map(|dir| std::fs::read_dir(source.join(dir)).unwrap());
@@ -76,7 +75,7 @@ fn conformance_specs() -> Vec<(String, Value)> {
         let text = std::fs::read_to_string(&file).unwrap();
         for (_, object) in format::parse_values(&text, file.to_str().unwrap()).unwrap() {
             let kind = object["kind"].as_str().unwrap_or_default();
-            if gateway_api::KINDS.contains(&kind) && !object.to_string().contains("\"retry\":") {
+            if gateway_api::KINDS.contains(&kind) {
                 specs.push((kind.to_owned(), object["spec"].clone()));
             }
         }

@@ -38,6 +38,7 @@ HTTPRoute:
     rules:
       - name: a
         timeouts: {request: 1m, backendRequest: 500ms}
+        retry: {attempts: 2, backoff: 100ms, codes: [503]}
         matches: [{path: {type: PathPrefix, value: /a}, method: GET, headers: [{type: Exact, name: a, value: a}], queryParams: [{name: a, value: a}]}]
         filters:
           - {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: a, value: a}], add: [{name: a, value: a}], remove: [a]}}
@@ -85,6 +86,7 @@ GRPCRoute:
       - matches: [{method: {type: Exact, service: a.B, method: C}, headers: [{name: a, value: a}]}]
         filters: [{type: RequestHeaderModifier, requestHeaderModifier: {}}]
         backendRefs: [{name: a, port: 1}]
+  - {rules: [{name: a}, {name: a}]}
   - {rules: [{matches: [{method: {}}]}]}
   - {rules: [{matches: [{method: {type: RegularExpression, service: '(a)'}}]}]}
   - {rules: [{filters: [*redirect]}]}

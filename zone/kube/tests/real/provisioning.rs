@@ -38,7 +38,7 @@ spec: {{ replicas: {replicas}, serviceType: ClusterIP, accessLog: Json }}
 #[ignore = "needs Kubernetes, Go"]
 fn gateway_objects_follow_its_parameters_listeners_and_class() {
     let mut fixture = Fixture::new(60);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.start_zone();
     fixture.start_controllers();
     fixture.apply(CLASS);
@@ -92,7 +92,7 @@ fn wait_until_all_are_deleted(fixture: &Fixture) {
 #[ignore = "needs Kubernetes, Go"]
 fn class_parameters_are_defaults_and_unwanted_objects_are_deleted() {
     let mut fixture = Fixture::new(62);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.start_zone();
     fixture.start_controllers();
     let manifest = |namespace: &str, name: &str, spec: &str| {
@@ -191,7 +191,7 @@ spec: {{ gatewayClassName: {class}, listeners: [{{ name: http, protocol: HTTP, p
         )
     };
     let mut fixture = Fixture::new(61);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.apply(&manifest("users", "kuma.io/origin: global", "other", 80));
     fixture.run("label namespace default torii.io/global-gateways=enabled");
     fixture.start_zone();

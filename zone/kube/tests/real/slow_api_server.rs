@@ -83,7 +83,7 @@ fn few_connections_are_opened_and_lost_lease_stops_writes_but_not_watches() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let proxy = runtime.block_on(start_proxy());
     let mut fixture = Fixture::new(16);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.apply(
         "{ apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: { name: torii },
            spec: { controllerName: torii.io/gateway-controller } }",

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::duration;
 
 use super::shape::{
-    CrdPattern, CrdShape, boolean, has, integer, items, list, matching, object, one_of, require,
-    tagged_union, text, unique, unique_by,
+    CrdPattern, CrdShape, boolean, find_pair, has, integer, items, list, matching, object, one_of,
+    require, tagged_union, text, unique, unique_by,
 };
 use super::values::{
     core_reference, distinct_sections, dns_name, gateway_reference, hostname, local_reference, port,
@@ -116,7 +116,16 @@ fn route(rules: CrdShape) -> CrdShape {
         .with("port", port())
         .with("sectionName", dns_name());
     let parents = list(0..=32, parent).rule(distinct_sections);
-    object([("parentRefs", parents), ("rules", rules)])
+    let distinct_rules =
+        rules.rule(
+            |all| match find_pair(all, |a, b| has(a, "name") && a["name"] == b["name"]) {
+                Some((first, second)) => Err(format!(
+                    "items {first} and {second} have the same name: rename one"
+                )),
+                None => Ok(()),
+            },
+        );
+    object([("parentRefs", parents), ("rules", distinct_rules)])
 }
 
 fn filtered_rule(filter: fn() -> CrdShape) -> CrdShape {
@@ -403,7 +412,7 @@ fn timeouts() -> CrdShape {
 fn retry() -> CrdShape {
     let codes = list(0..=200, integer(400..=599)).rule(unique);
     object([
-        ("attempts", integer(1..=i32::MAX).or(1)),
+        ("attempts", integer(0..=i32::MAX).or(1)),
         ("backoff", duration()),
         ("codes", codes),
     ])

@@ -42,7 +42,7 @@ fn bind_tenant_role(fixture: &Fixture) {
 #[ignore = "needs Kubernetes, Envoy, Go"]
 fn policies_are_enforced_and_report_their_status() {
     let mut fixture = Fixture::new(47);
-    fixture.install_gateway_api("v1.6.3");
+    fixture.install_gateway_api("v1.7.1");
     fixture.start_zone();
     start_with_webhooks(&mut fixture);
     fixture.apply_class("torii");

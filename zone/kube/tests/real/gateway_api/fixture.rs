@@ -16,7 +16,7 @@ impl Fixture {
     /// Starts everything, with the class `torii` and its Gateway `edge`.
     pub(super) fn with_gateway_api(subnet: u8) -> Self {
         let mut fixture = Self::new(subnet);
-        fixture.install_gateway_api("v1.6.3");
+        fixture.install_gateway_api("v1.7.1");
         fixture.start_zone();
         fixture.start_controllers();
         fixture.apply_class("torii");
