@@ -7,7 +7,7 @@
 CARGO ?= cargo
 OUT := $(or $(CARGO_TARGET_DIR),target)
 # The oldest supported version is 1.40.0. `make test ENVOY_VERSION=1.40.0` tests with it.
-ENVOY_VERSION := 1.40.2
+ENVOY_VERSION := $(shell sed -n 's/^tested_version=//p' deploy/package/download-envoy.sh)
 INSTALLED_ENVOY := $(CURDIR)/.envoy/bin/envoy
 FOUND_ENVOY := $(filter-out $(INSTALLED_ENVOY),$(or $(TORII_ENVOY),$(shell command -v envoy 2>/dev/null)))
 export TORII_ENVOY := $(or $(FOUND_ENVOY),$(INSTALLED_ENVOY))
@@ -41,7 +41,7 @@ make chaos       simulate the store under faults (MINUTES=2; SEED=n replays one 
 make bench       run the benchmarks; results are also written to target/bench/*.json
 make dist        build release archives, Debian packages, checksums and SBOMs; they include Envoy
 make fuzz        fuzz a parser (TARGET=name, MINUTES=2; see chaos/fuzz/README.md)
-make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ unless one is found
+make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ for development, unless one is found
 
 make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary names a version to compare with:
   dataplane      the CPU time per request and the memory of a gateway (needs OLD; TORII_BENCH_ONLY=key)

@@ -19,7 +19,7 @@ PROCESS_LANE = "processes"
 OLD_VERSION_SECONDS = 720
 
 # This file changes with the version of Envoy.
-ENVOY = "deploy/package/envoy.sha256"
+ENVOY = "deploy/package/download-envoy.sh"
 RUST = "*.rs *Cargo.toml Cargo.lock .cargo"
 STORE = "common/store common/core chaos/src"
 KDS = "common/kds zone/src/kds_client* global/src/zones*"
@@ -288,7 +288,8 @@ SUITES = [
     Suite(
         "package",
         "package the debug binaries, install the Debian package, and grow the installation",
-        '$BUILD -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh "$OUT/package" && '
+        '$BUILD -p torii-kube && PROFILE=dev TEST_ENVOY="$TORII_ENVOY" deploy/package/dist.sh && '
+        'deploy/package/check.sh "$OUT/package" && '
         f'TORII_TEST_PACKAGE="$(realpath "$OUT"/package/torii_*.deb)" {NEXTEST} --test e2e --profile all installation_grows',
         inputs=f"{PACKAGES} cli/src/commands/run* cli/tests/e2e/docs/install* docs/install/one-command.md",
         seconds=210,
@@ -423,7 +424,7 @@ SUITES = [
         "release",
         "build the packages and images, sign them with a temporary key, and push them to a temporary registry",
         "$BUILD -p torii-kube && .ci/install buildah jq mmdebstrap && export PROFILE=dev && "
-        "deploy/package/release.sh build && deploy/package/try-release.sh",
+        'TEST_ENVOY="$TORII_ENVOY" deploy/package/release.sh build && deploy/package/try-release.sh',
         inputs=f"{PACKAGES} deploy/container deploy/helm/torii/Chart.yaml",
         seconds=480,
         needs=("root", "dpkg", "micromamba"),
@@ -499,7 +500,7 @@ SUITES = [
     Suite(
         "dist",
         "check that `make dist` succeeds",
-        "make dist",
+        'TEST_ENVOY="$TORII_ENVOY" make dist',
         inputs=f"{PACKAGES} Cargo.toml Cargo.lock .cargo",
         seconds=3600,
         needs=("dpkg",),

@@ -33,7 +33,7 @@ jobs:
           echo "RUSTUP_TOOLCHAIN=$RUST_VERSION" >> "$GITHUB_ENV"
       - if: github.event_name == 'push'
         run: deploy/package/release.sh notes "$GITHUB_REF_NAME"
-      - run: .ci/install buildah dpkg-dev iproute2 mmdebstrap nftables python3-pip
+      - run: .ci/install buildah curl dpkg-dev gpg iproute2 mmdebstrap nftables
       - run: deploy/package/release.sh build
       - uses: actions/upload-artifact@v4
         with:

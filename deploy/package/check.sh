@@ -18,7 +18,9 @@ tar --extract --file torii-*-linux-"$arch".tar.gz --directory "$work" --strip-co
 for program in torii torii-kube envoy; do
     "$work/bin/$program" --help >/dev/null
 done
-for file in systemd/torii.service systemd/run.env doc/LICENSE doc/envoy/LICENSE doc/envoy/NOTICE \
+[ "$(sha256sum <"$work/bin/envoy" | cut -c -64)" = "$(cut -c -64 "envoy-linux-$arch.sha256")" ] ||
+    fail "the Envoy in the archive does not match envoy-linux-$arch.sha256"
+for file in bin/download-envoy.sh systemd/torii.service systemd/run.env doc/LICENSE doc/envoy/LICENSE doc/envoy/NOTICE \
     doc/examples/services/README.md; do
     [ -e "$work/$file" ] || fail "the archive lacks $file"
 done

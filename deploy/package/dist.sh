@@ -1,12 +1,15 @@
 #!/bin/sh
 # Builds the release artifacts in target/package. For each architecture, there is one archive with `torii` and
 # `torii-kube`, and a Debian package and an SBOM for each of the two. The archive and the package of `torii` include Envoy.
-# SHA256SUMS lists all files.
+# envoy-linux-ARCH.sha256 has the checksum and the origin of that Envoy. SHA256SUMS lists all files.
 #
 # Environment:
 #   ARCH     Architectures to build, for example "amd64 arm64". Fails if a toolchain is missing. If unset, builds every
 #            architecture whose toolchain is installed.
 #   PROFILE  Cargo profile (default: release). With `dev`, packages the binaries that `make test-package` built.
+#   TEST_ENVOY
+#            An Envoy to include unverified, for tests without access to GitHub. Only this host's architecture is built, the
+#            version ends in ~test, and release.sh refuses to publish the files.
 set -eu
 cd "$(dirname "$0")/../.."
 cargo=${CARGO:-cargo}
@@ -15,6 +18,7 @@ out=$target_dir/package
 profile=${PROFILE:-release}
 host=$(rustc -vV | sed -n 's/^host: //p')
 version=$("$cargo" pkgid -p torii-cli | sed 's/.*[@#]//')
+[ -z "${TEST_ENVOY:-}" ] || version=$version~test
 # tar, cargo-deb and cargo-cyclonedx use this timestamp, which makes their output reproducible.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
 export SOURCE_DATE_EPOCH
@@ -25,6 +29,17 @@ missing_prerequisites() {
     [ "$1" != "$host" ] || return 0
     command -v "${1%%-*}-linux-gnu-gcc" >/dev/null || echo "gcc-${1%%-*}-linux-gnu (Debian package)"
     [ -d "$(rustc --print sysroot)/lib/rustlib/$1" ] || echo "\`rustup target add $1\`"
+}
+
+# Writes Envoy to the path that cli/Cargo.toml names, and prints its checksum and origin.
+write_envoy() {
+    if [ -z "${TEST_ENVOY:-}" ]; then
+        ARCH=$arch deploy/package/download-envoy.sh target/envoy/envoy
+    else
+        binary=$(deploy/package/unwrap-envoy.sh "$TEST_ENVOY")
+        install -D "$binary" target/envoy/envoy
+        echo "$(sha256sum <"$binary" | cut -c -64)  unverified-envoy-for-tests"
+    fi
 }
 
 # The archive holds the files of the Debian packages, so that there is only one list of them.
@@ -72,22 +87,21 @@ for arch in ${ARCH:-amd64 arm64}; do
     fi
     set -- --locked --profile "$profile"
     if [ "$target" != "$host" ]; then
-        [ "$profile" != dev ] || continue
+        [ "$profile" != dev ] && [ -z "${TEST_ENVOY:-}" ] || continue
         set -- "$@" --target "$target"
         export "CARGO_TARGET_$(echo "$target" | tr 'a-z-' 'A-Z_')_LINKER=${target%%-*}-linux-gnu-gcc"
     fi
+    write_envoy >"$out/envoy-linux-$arch.sha256"
     if [ "$profile" = dev ]; then
         fast=--fast
     else
         fast=
         "$cargo" build "$@" -p torii-cli -p torii-kube
     fi
-    # cli/Cargo.toml names this path.
-    deploy/package/envoy.sh "$arch" target/envoy/envoy
     # The built-in compressors are very slow in the unoptimized cargo-deb that .ci/tool installs.
     for package in torii-cli torii-kube; do
         .ci/tool cargo deb "$@" --no-build --compress-system ${fast:+--fast --compress-type gz} \
-            --package "$package" --output "$out/"
+            ${TEST_ENVOY:+--deb-version "$version"} --package "$package" --output "$out/"
     done
     write_archive
     write_sboms

@@ -15,6 +15,7 @@
 #                      certifies the identity of the GitHub workflow and logs the signatures in public.
 #   COSIGN_PUBLIC_KEY  The matching public key, for `verify` and `push`.
 #   PROFILE            See dist.sh.
+#   TEST_ENVOY         See dist.sh.
 set -eu
 repository=$(realpath "$(dirname "$0")/../..")
 out=$(cd "$repository" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/package")
@@ -54,8 +55,8 @@ cosign_verify() {
     tool cosign "$@" >/dev/null 2>"$work/error" || fail "failed to run cosign $*: $(cat "$work/error")"
 }
 
-# Prints the files of the given checksum list as in-toto resource descriptors.
-descriptors() { jq --raw-input '{name: .[66:], digest: {sha256: .[:64]}}' "$1" | jq --slurp .; }
+# Prints the files of the given checksum lists as in-toto resource descriptors.
+descriptors() { jq --raw-input '{name: .[66:], digest: {sha256: .[:64]}}' "$@" | jq --slurp .; }
 
 # Prints the predicate of https://slsa.dev/provenance/v1.
 provenance() {
@@ -68,7 +69,7 @@ provenance() {
     jq --null-input --arg source "$source" --arg builder "$builder" --arg run "$run" --arg version "$version" \
         --arg profile "${PROFILE:-release}" --arg commit "$(git -C "$repository" rev-parse HEAD)" \
         --arg changes "$(git -C "$repository" status --porcelain)" \
-        --argjson envoy "$(descriptors "$repository/deploy/package/envoy.sha256")" '{
+        --argjson envoy "$(descriptors "$out"/envoy-linux-*.sha256)" '{
         buildDefinition: {
             buildType: "\($source)/blob/\($commit)/deploy/package/release.sh",
             externalParameters: {version: $version, profile: $profile, uncommittedChanges: ($changes != "")},
@@ -76,6 +77,16 @@ provenance() {
         },
         runDetails: {builder: {id: $builder}, metadata: {invocationId: $run}}
     }'
+}
+
+# Fails unless each archive has a record of a verified Envoy. try-release.sh, with its own key and registry, is exempt.
+require_verified_envoy() {
+    case ${REGISTRY:-} in 127.0.0.1:*) [ -z "${COSIGN_KEY:-}" ] || return 0 ;; esac
+    for archive in "$out"/torii-*-linux-*.tar.gz; do
+        arch=${archive##*-}
+        grep -qsF '  https://github.com/envoyproxy/envoy/releases/' "$out/envoy-linux-${arch%.tar.gz}.sha256" ||
+            fail "$archive has no verified Envoy. Run the step build without TEST_ENVOY"
+    done
 }
 
 notes() {
@@ -96,7 +107,7 @@ build() {
     ARCH=$arch deploy/package/dist.sh
     deploy/package/check.sh "$out"
     # The images get the binaries of the archive.
-    tar --extract --file "$out/torii-$version-linux-$arch.tar.gz" --directory "$work" --strip-components=1
+    tar --extract --file "$out"/torii-*-linux-"$arch".tar.gz --directory "$work" --strip-components=1
     deploy/container/build.sh "$work/bin" "$work/bin/envoy" "$version"
     deploy/container/try.sh "$version"
     for image in torii torii-dp; do
@@ -107,6 +118,7 @@ build() {
 }
 
 sign() {
+    require_verified_envoy
     cd "$out"
     rm -f SHA256SUMS ./*.sigstore.json
     cp -r "$chart" "$work/chart"
@@ -149,6 +161,7 @@ sign_in_registry() {
 
 push() {
     : "${REGISTRY:?set it to the registry for the images, for example registry.example.com/team}"
+    require_verified_envoy
     verify
     tool helm show values "torii-$version.tgz" | grep -qF "repository: $REGISTRY/torii" ||
         fail "the chart does not refer to $REGISTRY. Run the step sign again with this REGISTRY"
