@@ -37,8 +37,8 @@ def test_tutorial(cluster):
 
 
 def create_checkout(cluster):
-    """Turns the cluster's directory into a checkout in which `cargo build` and `make envoy` have run."""
-    links = {"deploy": REPO_ROOT / "deploy", "target/release": cluster.shared.images / "bin", ".envoy/bin/envoy": ENVOY}
+    """Turns the cluster's directory into a checkout in which `cargo build` and `download-envoy.sh` have run."""
+    links = {"deploy": REPO_ROOT / "deploy", "target/release": cluster.shared.images / "bin", "target/envoy/envoy": ENVOY}
     for name, target in links.items():
         (cluster.dir / name).parent.mkdir(parents=True, exist_ok=True)
         (cluster.dir / name).symlink_to(target)
