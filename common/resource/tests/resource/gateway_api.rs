@@ -189,6 +189,14 @@ fn errors_name_the_field_and_the_fix() {
             "spec.rules[0].retry.codes[0]: must be an integer from 400 to 599",
         ),
         (
+            route("{rules: [{}, {name: a}, {}, {name: a}]}"),
+            "spec.rules: items 1 and 3 have the same name",
+        ),
+        (
+            route("{rules: [{retry: {attempts: -1}}]}"),
+            "spec.rules[0].retry.attempts: must be an integer from 0 to",
+        ),
+        (
             route("{}").replace("/v1", "/v1alpha2"),
             "apiVersion: must be gateway.networking.k8s.io/v1",
         ),
