@@ -25,7 +25,7 @@ BENCH := $(CARGO) bench
 TEST := .ci/test
 
 .DEFAULT_GOAL := help
-.PHONY: help build build-kube demo test verify verify-sources verify-code test-clippy test-rustdoc fmt docs screenshot chaos bench dist fuzz envoy
+.PHONY: help build build-kube demo test verify verify-sources verify-code test-clippy test-rustdoc fmt docs record-stable screenshot chaos bench dist fuzz envoy
 
 define HELP
 make demo        run three global nodes, two zones and two gateways on this host
@@ -40,6 +40,8 @@ make screenshot  take the README's picture of the console again (needs Node.js)
 make chaos       simulate the store under faults (MINUTES=2; SEED=n replays one run)
 make bench       run the benchmarks; results are also written to target/bench/*.json
 make dist        build release archives, Debian packages, checksums and SBOMs; they include Envoy
+make record-stable
+                 add the fixtures of the stable formats for a new minor version
 make fuzz        fuzz a parser (TARGET=name, MINUTES=2; see chaos/fuzz/README.md)
 make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ for development, unless one is found
 
@@ -113,6 +115,10 @@ docs:
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-kube -p torii-workspace-hack --test reference
 	.ci/suites docs
 	.ci/tool mdbook build
+
+# Adds the missing fixtures of this minor version. See docs/internals/releasing.md.
+record-stable:
+	TORII_RECORD_STABLE=1 $(TEST) --workspace -E 'test(stable::) | test(::stable_format)'
 
 screenshot: build envoy
 	common/console/browser/run screenshot.js $(OUT)/debug/torii docs/images/console.png

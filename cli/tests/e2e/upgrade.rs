@@ -3,6 +3,7 @@
 mod cluster_version;
 mod rolling;
 mod rollouts;
+mod stable;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -13,6 +13,7 @@ mod fault_proxy;
 mod prerequisites;
 pub mod proc_stats;
 pub mod reference_page;
+pub mod stable;
 pub mod static_envoy;
 pub mod stub_server;
 

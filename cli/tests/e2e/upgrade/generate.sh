@@ -12,6 +12,7 @@ fi
 torii=$(realpath "$1")
 here=$(dirname "$(realpath "$0")")
 archive=$here/fixtures/${2:?usage: generate.sh TORII NAME}.tar.gz
+[ ! -e "$archive" ] || { echo "$archive exists, and records what an earlier build wrote" >&2; exit 1; }
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cd "$work"

@@ -1,7 +1,7 @@
 use redb::ReadableTable;
 
 use super::*;
-use crate::StartingProxy;
+use crate::{EnvoyVersion, ProxyRequest, StartingProxy};
 
 struct Fixture {
     dir: tempfile::TempDir,
@@ -134,5 +134,55 @@ fn file_with_missing_or_earlier_record_is_ignored() {
         drop(table);
         transaction.commit().unwrap();
         assert_eq!(fixture.versions(), None);
+    }
+}
+
+fn gzip(flags: &str, path: &Path) -> Vec<u8> {
+    let output = std::process::Command::new("gzip")
+        .arg(flags)
+        .arg(path)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    output.stdout
+}
+
+#[test]
+fn stable_format_of_earlier_versions_is_usable() {
+    let envoy = EnvoyVersion {
+        version: "1.40.0".to_owned(),
+        build: String::new(),
+    };
+    let request = ProxyRequest::new("default", "gw-1", &envoy);
+    let record = || {
+        let mut fixture = Fixture::new();
+        let mut config = SavedConfig::new(&request);
+        config.set_bootstrap(r#"{"node":{"metadata":{}}}"#.to_owned(), &request);
+        config.saved_at = 7;
+        let superseded = SavedResource {
+            resource: Arc::new(Resource {
+                version: "c1".to_owned(),
+                ..Resource::default()
+            }),
+            is_superseded: true,
+        };
+        let changes = Changes::from([(("type".to_owned(), "c".to_owned()), Some(superseded))]);
+        fixture
+            .writer
+            .write(&fixture.state_dir, &fixture.cipher, config, changes)
+            .unwrap();
+        gzip("-cn", &fixture.path())
+    };
+    for path in torii_testing::stable::fixtures("saved-configuration", "gz", record) {
+        let fixture = Fixture::new();
+        fs::remove_file(fixture.path()).unwrap();
+        fs::write(fixture.path(), gzip("-cd", &path)).unwrap();
+        assert_eq!(fixture.versions().unwrap(), ["a1", "b1", "c1"]);
+        let (mut config, mut resources) = read_config(&fixture.state_dir, &fixture.cipher).unwrap();
+        config.adapt(&mut resources, &request).unwrap();
+        assert_eq!(config.saved_at, 7);
+        for saved in resources {
+            assert_eq!(saved.is_superseded, saved.resource.version == "c1");
+        }
     }
 }

@@ -1,0 +1,12 @@
+address: 127.0.0.1
+dir: /var/lib/torii/node
+api-cert-file: /etc/torii/api.crt
+api-key-file: /etc/torii/api.key
+oidc-config: /etc/torii/oidc.yaml
+audit-log: /var/log/torii/global-audit.log
+audit-log-max-size: 100
+audit-log-max-backups: 9
+backup-dir: /var/lib/torii/backups
+backup-key-file: /etc/torii/backup.keys
+backup-interval: 24h
+backup-keep: 7

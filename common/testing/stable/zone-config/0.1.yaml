@@ -1,0 +1,17 @@
+name: east
+address: 127.0.0.1
+global-address: [grpcs://10.0.0.11:5685]
+global-ca-file: /etc/torii/global-ca.crt
+token-file: /etc/torii/zone.token
+raft: true
+join: 10.1.0.10
+join-token-file: /etc/torii/join.token
+api-cert-file: /etc/torii/api.crt
+api-key-file: /etc/torii/api.key
+kuma-cert-file: /etc/torii/kuma-cp.crt
+kuma-key-file: /etc/torii/kuma-cp.key
+kuma-token-socket: /tmp/kuma-tokens.sock
+oidc-config: /etc/torii/oidc.yaml
+audit-log: /var/log/torii/zone-audit.log
+audit-log-max-size: 100
+audit-log-max-backups: 9
