@@ -1,12 +1,13 @@
 //! Converts Services and EndpointSlices to the BackendServices that `torii-kube` would write.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use torii_resource::format::{self, ReadOptions};
-use torii_resource::gateway_api::{BackendEndpoint, BackendPort, BackendService, NamespacedName};
+use torii_resource::gateway_api::{
+    BackendEndpoint, BackendPort, BackendService, EndpointConditions, NamespacedName,
+};
 use torii_resource::{Document, FormatError};
 
 /// The label with which an EndpointSlice names its Service.
@@ -50,14 +51,7 @@ struct SlicePort {
 struct SliceEndpoint {
     addresses: Vec<String>,
     #[serde(default)]
-    conditions: Conditions,
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct Conditions {
-    ready: Option<bool>,
-    serving: Option<bool>,
-    terminating: Option<bool>,
+    conditions: EndpointConditions,
 }
 
 impl ServiceManifests {
@@ -94,8 +88,11 @@ impl ServiceManifests {
         let documents = self.services.into_iter().map(|(name, mut spec)| {
             let slices = self.slices.get(&name).map_or(&[][..], Vec::as_slice);
             for port in &mut spec.ports {
-                let endpoints = slices.iter().flat_map(|slice| slice.serving(&port.name));
-                port.endpoints = endpoints.collect::<BTreeSet<_>>().into_iter().collect();
+                let endpoints = slices
+                    .iter()
+                    .flat_map(|slice| slice.serving(&port.name))
+                    .collect();
+                port.set_endpoints(endpoints);
             }
             let spec = BackendService {
                 external_name: (spec.r#type == "ExternalName").then_some(spec.external_name),
@@ -126,17 +123,35 @@ impl Slice {
         let mut ports = self.ports.iter().flatten();
         let port = ports.find(|port| port.name == port_name);
         let endpoints = self.endpoints.iter().flatten().filter_map(|endpoint| {
-            let conditions = &endpoint.conditions;
-            let is_ready = conditions.ready != Some(false);
-            let is_draining =
-                conditions.terminating == Some(true) && conditions.serving == Some(true);
-            (is_ready || is_draining).then_some(BackendEndpoint {
-                address: endpoint.addresses.first()?.parse::<IpAddr>().ok()?,
+            let (address, is_terminating) =
+                endpoint.conditions.serving_address(&endpoint.addresses)?;
+            Some(BackendEndpoint {
+                address,
                 port: port?.port?,
-                is_terminating: !is_ready,
+                is_terminating,
                 mesh: None,
             })
         });
         endpoints.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn terminating_endpoint_serves_unless_it_says_otherwise() {
+        for (serving, expected) in [(None, 1), (Some(true), 1), (Some(false), 0)] {
+            let conditions = json!({"ready": false, "terminating": true, "serving": serving});
+            let slice = Slice::deserialize(json!({
+                "ports": [{"port": 80}],
+                "endpoints": [{"addresses": ["10.0.0.1"], "conditions": conditions}],
+            }))
+            .unwrap();
+            let endpoints = slice.serving("");
+            assert_eq!(endpoints.len(), expected, "{serving:?}");
+            assert!(endpoints.iter().all(|endpoint| endpoint.is_terminating));
+        }
     }
 }

@@ -96,6 +96,38 @@ pub struct BackendPort {
     pub endpoints: Vec<BackendEndpoint>,
 }
 
+impl BackendPort {
+    /// Replaces the endpoints. An endpoint is in two slices while it moves, and is ready if either
+    /// says so.
+    pub fn set_endpoints(&mut self, mut endpoints: Vec<BackendEndpoint>) {
+        endpoints.sort_unstable();
+        endpoints.dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+        self.endpoints = endpoints;
+    }
+}
+
+/// The `conditions` of an endpoint in an EndpointSlice.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+pub struct EndpointConditions {
+    /// True if absent.
+    pub ready: Option<bool>,
+    /// True if absent.
+    pub serving: Option<bool>,
+    /// False if absent.
+    pub terminating: Option<bool>,
+}
+
+impl EndpointConditions {
+    /// Returns the address at which the endpoint gets traffic, if any, and whether it is terminating.
+    /// As in kube-proxy, only the first of its `addresses` counts, and a hostname is ignored.
+    pub fn serving_address(self, addresses: &[String]) -> Option<(IpAddr, bool)> {
+        let is_ready = self.ready != Some(false);
+        let is_draining = self.terminating == Some(true) && self.serving != Some(false);
+        let address = addresses.first()?.parse().ok()?;
+        (is_ready || is_draining).then_some((address, !is_ready))
+    }
+}
+
 /// An endpoint that is ready, or that is terminating but still serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

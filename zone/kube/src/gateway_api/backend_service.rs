@@ -7,7 +7,9 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::Value;
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::{BackendEndpoint, BackendPort, BackendService};
+use torii_resource::gateway_api::{
+    BackendEndpoint, BackendPort, BackendService, EndpointConditions,
+};
 
 use super::references::items;
 
@@ -49,8 +51,6 @@ pub(super) struct SliceEndpoints {
 }
 
 impl SliceEndpoints {
-    /// Reads a slice as kube-proxy does: only the first address of an endpoint counts, a missing
-    /// `ready` or `serving` is true, and hostnames are ignored.
     pub(super) fn new(slice: EndpointSlice) -> Self {
         let mut labels = slice.metadata.labels.unwrap_or_default();
         let ports = slice.ports.into_iter().flatten().filter_map(|port| {
@@ -63,11 +63,12 @@ impl SliceEndpoints {
             .flatten()
             .filter_map(|endpoint| {
                 let conditions = endpoint.conditions.unwrap_or_default();
-                let is_ready = conditions.ready != Some(false);
-                let is_draining =
-                    conditions.terminating == Some(true) && conditions.serving != Some(false);
-                let address = endpoint.addresses.first()?.parse().ok()?;
-                (is_ready || is_draining).then_some((address, !is_ready))
+                EndpointConditions {
+                    ready: conditions.ready,
+                    serving: conditions.serving,
+                    terminating: conditions.terminating,
+                }
+                .serving_address(&endpoint.addresses)
             });
         Self {
             service: labels.remove(SERVICE_LABEL).unwrap_or_default(),
@@ -154,19 +155,22 @@ pub(super) fn with_endpoints(
 ) -> BackendService {
     let mut service = service.clone();
     for port in &mut service.ports {
-        let listed = slices.iter().flat_map(|slice| slice.endpoints(&port.name));
         let is_tcp = port.protocol.is_none();
-        let endpoints = listed.map(|(address, is_terminating)| BackendEndpoint {
-            address: address.ip(),
-            port: address.port().into(),
-            is_terminating,
-            mesh: sidecars.mesh_at(address).filter(|_| is_tcp),
-        });
-        port.endpoints = endpoints.collect();
-        // An endpoint is in two slices while it moves. The ready one sorts first.
-        port.endpoints.sort_unstable();
-        port.endpoints
-            .dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+        let endpoints = slices
+            .iter()
+            .flat_map(|slice| slice.endpoints(&port.name))
+            .map(|(address, is_terminating)| BackendEndpoint {
+                address: address.ip(),
+                port: address.port().into(),
+                is_terminating,
+                mesh: if is_tcp {
+                    sidecars.mesh_at(address)
+                } else {
+                    None
+                },
+            })
+            .collect();
+        port.set_endpoints(endpoints);
     }
     service
 }
