@@ -12,7 +12,7 @@ use torii_resource::meta::label;
 use torii_resource::{Document, Kind as _, Resource};
 use torii_translate::Translator;
 
-use super::{OfflineError, build_resources, gateway_api, index_resources, render_builtin_gateway};
+use super::{OfflineError, assumed_observations, build_resources, gateway_api, index_resources};
 
 /// The gateways in documents.
 #[expect(missing_debug_implementations, reason = "holds private keys")]
@@ -51,13 +51,7 @@ impl Gateways {
         warnings.extend(gateway_api::assumed_services(&index, &resources));
         let mut by_name = BTreeMap::new();
         for (name, view) in matching(&index) {
-            let rendered = render_builtin_gateway(&view);
-            let observed = Observations {
-                now: Some(now.as_second()),
-                assumes_endpoints: true,
-                diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
-                ..Observations::default()
-            };
+            let observed = assumed_observations(&view, now);
             warnings.extend(observed.diagnostics.iter().cloned());
             let gateway = Translator::default().translate(&view.group).gateway;
             by_name.insert(name, (gateway, observed));

@@ -165,13 +165,7 @@ pub fn explain(
     let index = build_index(documents, zone)?;
     let found = torii_explain::matching_gateways(&index, &query.selector, |_| true);
     let view = torii_explain::select_gateway(found, &query.selector, &query.request)?;
-    let rendered = render_builtin_gateway(&view);
-    let observed = Observations {
-        now: Some(now.as_second()),
-        assumes_endpoints: true,
-        diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
-        ..Observations::default()
-    };
+    let observed = assumed_observations(&view, now);
     Ok(torii_explain::explain_observed(
         &view,
         &query.request,
@@ -242,8 +236,15 @@ fn assumed_features(id: &ProxyId) -> DataplaneFeatures {
     }
 }
 
-fn render_builtin_gateway(view: &GatewayView) -> Rendered {
-    render_gateway_for(view, &assumed_features(&view.proxy.id))
+/// Returns what a zone would observe of a gateway whose backends all have endpoints.
+fn assumed_observations(view: &GatewayView, now: jiff::Timestamp) -> Observations<'static> {
+    let rendered = render_gateway_for(view, &assumed_features(&view.proxy.id));
+    Observations {
+        now: Some(now.as_second()),
+        assumes_endpoints: true,
+        diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
+        ..Observations::default()
+    }
 }
 
 fn render_gateway_for(view: &GatewayView, features: &DataplaneFeatures) -> Rendered {
