@@ -23,6 +23,7 @@ use super::text;
 
 pub use kubernetes::{UnsyncedObjects, cluster_services, is_cluster_export, withheld_keys};
 
+const PROXY_KINDS: [&str; 3] = ["Dataplane", "ZoneIngress", "ZoneEgress"];
 pub(super) const EXPORT: &str = "kumactl export --profile all --include-admin --format universal";
 const CLUSTER_EXPORT: &str =
     "export the objects of its cluster with `kubectl get`, as the guide shows";
@@ -94,7 +95,7 @@ fn is_own(document: &KumaDocument) -> bool {
 /// has. The comparison reads those of the global, and the import those of the export.
 pub fn absent_proxies(export: &[KumaDocument], global: &[KumaDocument], zone: &str) -> Vec<String> {
     let is_proxy = |document: &&KumaDocument| {
-        ["Dataplane", "ZoneIngress", "ZoneEgress"].contains(&document.kind())
+        PROXY_KINDS.contains(&document.kind())
             && document.label(label::ZONE) == Some(zone)
             && document.namespace.is_none()
     };

@@ -11,7 +11,7 @@ use torii_resource::meta::label;
 use torii_resource::tags::{ANY, SERVICE};
 use torii_resource::{Mode, ResourceKey, admit};
 
-use super::{is_own, vips};
+use super::{PROXY_KINDS, is_own, vips};
 use crate::options::StoredResources;
 use crate::source::KumaDocument;
 use crate::{imported, items, ownership, text};
@@ -25,7 +25,6 @@ const KUMA_POD_TAGS: [&str; 4] = [
     "topology.kubernetes.io/region",
     "topology.kubernetes.io/zone",
 ];
-const PROXY_KINDS: [&str; 3] = ["Dataplane", "ZoneIngress", "ZoneEgress"];
 
 /// Returns whether the documents are the objects of a cluster, as `kubectl get` prints them.
 pub fn is_cluster_export(documents: &[KumaDocument]) -> bool {
