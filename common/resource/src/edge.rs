@@ -65,10 +65,18 @@ pub use target::{
 
 use target::TargetScope;
 
-/// Declares each kind that has targets: its names, what it can target, and whether it restricts
-/// requests. Its type needs the field `target_refs` and a method `check`.
+/// Declares each kind that has targets: its names, what it can target, whether it restricts
+/// requests, and whether the role `route-editor` writes it.
+///
+/// Its type needs the field `target_refs` and a method `check`.
 macro_rules! policies {
-    ($($variant:ident($kind:ident), $plural:literal, $scope:ident, restricts: $restricts:literal;)*) => {
+    ($($variant:ident($kind:ident), $plural:literal, $scope:ident, restricts: $restricts:literal, route_editor: $route_editor:literal;)*) => {
+        // `torii-core` needs the names without the types. Its one other kind is ACMECertificate.
+        const _: () = assert!(
+            [$($plural),*].len() + 1 == crate::gateway_api::EDGE_KINDS.len(),
+            "add the policy to EDGE_KINDS"
+        );
+
         /// The valid spec of an edge policy.
         #[derive(Clone, Debug, PartialEq)]
         pub enum PolicySpec {
@@ -103,6 +111,13 @@ macro_rules! policies {
             [$((stringify!($kind), $restricts)),*].contains(&(kind, true))
         }
 
+        /// Returns the edge policies that the shipped role `route-editor` writes.
+        pub fn route_editor_kinds() -> impl Iterator<Item = &'static str> {
+            [$((stringify!($kind), $route_editor)),*]
+                .into_iter()
+                .filter_map(|(kind, is_granted)| is_granted.then_some(kind))
+        }
+
         fn target_scope(kind: &str) -> Option<TargetScope> {
             match kind {
                 $(stringify!($kind) => Some(TargetScope::$scope),)*
@@ -135,15 +150,15 @@ macro_rules! policies {
 }
 
 policies! {
-    Authentication(AuthenticationPolicy), "authenticationpolicies", Http, restricts: true;
-    Authorization(AuthorizationPolicy), "authorizationpolicies", All, restricts: true;
-    BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, restricts: true;
-    ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, restricts: true;
-    Compression(CompressionPolicy), "compressionpolicies", Http, restricts: false;
-    Cors(CORSPolicy), "corspolicies", Http, restricts: false;
-    ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, restricts: false;
-    GlobalTraffic(GlobalTrafficPolicy), "globaltrafficpolicies", GlobalTraffic, restricts: false;
-    RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, restricts: true;
-    RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, restricts: true;
-    SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, restricts: false;
+    Authentication(AuthenticationPolicy), "authenticationpolicies", Http, restricts: true, route_editor: true;
+    Authorization(AuthorizationPolicy), "authorizationpolicies", All, restricts: true, route_editor: true;
+    BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, restricts: true, route_editor: true;
+    ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, restricts: true, route_editor: false;
+    Compression(CompressionPolicy), "compressionpolicies", Http, restricts: false, route_editor: true;
+    Cors(CORSPolicy), "corspolicies", Http, restricts: false, route_editor: true;
+    ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, restricts: false, route_editor: true;
+    GlobalTraffic(GlobalTrafficPolicy), "globaltrafficpolicies", GlobalTraffic, restricts: false, route_editor: true;
+    RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, restricts: true, route_editor: true;
+    RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, restricts: true, route_editor: true;
+    SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, restricts: false, route_editor: true;
 }

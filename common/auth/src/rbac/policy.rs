@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::JsonKind as _;
 use torii_resource::ResourceKey;
+use torii_resource::edge;
 use torii_resource::kinds::access_role::{
     ADMIN_ROLE, AccessRule, AccessScope, AccessSubject, AccessVerb, DEFAULT_BINDING,
     ROUTE_EDITOR_ROLE, SubjectType, VIEWER_ROLE,
@@ -16,28 +17,23 @@ use super::permissions::Permissions;
 use super::target::kind_set;
 use super::{ADMIN, AUTHENTICATED, Identity};
 
-/// The kinds that the shipped role `route-editor` writes. A policy for a gateway also needs the right to
-/// update that gateway.
-const ROUTE_KINDS: [&str; 18] = [
-    "AuthenticationPolicy",
-    "AuthorizationPolicy",
-    "BodyLimitPolicy",
-    "CORSPolicy",
-    "CompressionPolicy",
-    "ErrorPagePolicy",
-    "GRPCRoute",
-    "GlobalTrafficPolicy",
-    "HTTPRoute",
-    "HTTPRouteFilter",
-    "MeshGatewayRoute",
-    "MeshHTTPRoute",
-    "MeshTCPRoute",
-    "RateLimitPolicy",
-    "SessionPersistencePolicy",
-    "TCPRoute",
-    "TLSRoute",
-    "UDPRoute",
-];
+/// Returns the kinds that the shipped role `route-editor` writes, sorted. A policy for a gateway also
+/// needs the right to update that gateway.
+fn route_editor_kinds() -> Vec<&'static str> {
+    let mut kinds = vec![
+        "GRPCRoute",
+        "HTTPRoute",
+        "MeshGatewayRoute",
+        "MeshHTTPRoute",
+        "MeshTCPRoute",
+        "TCPRoute",
+        "TLSRoute",
+        "UDPRoute",
+    ];
+    kinds.extend(edge::route_editor_kinds());
+    kinds.sort_unstable();
+    kinds
+}
 
 /// Returns the roles that exist unless a stored role has the same name.
 fn shipped_roles() -> [(&'static str, AccessRule); 3] {
@@ -54,7 +50,7 @@ fn shipped_roles() -> [(&'static str, AccessRule); 3] {
         ),
         (
             ROUTE_EDITOR_ROLE,
-            rule(&[Read, Create, Update, Delete], &ROUTE_KINDS),
+            rule(&[Read, Create, Update, Delete], &route_editor_kinds()),
         ),
         (ADMIN_ROLE, rule(&AccessVerb::ALL, &["*"])),
     ]
