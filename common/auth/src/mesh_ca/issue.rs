@@ -7,9 +7,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::string::Ia5String;
 use rcgen::{
     CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod,
@@ -105,14 +104,10 @@ impl MeshCa {
 
 /// Encodes a DER certificate as PEM.
 fn encode_pem(certificate: &[u8]) -> String {
-    let mut pem = "-----BEGIN CERTIFICATE-----\n".to_owned();
-    for (index, character) in STANDARD.encode(certificate).chars().enumerate() {
-        if index > 0 && index % 64 == 0 {
-            pem.push('\n');
-        }
-        pem.push(character);
-    }
-    pem + "\n-----END CERTIFICATE-----\n"
+    pem::encode_config(
+        &Pem::new("CERTIFICATE", certificate),
+        EncodeConfig::new().set_line_ending(LineEnding::LF),
+    )
 }
 
 fn uri_san(text: &String) -> Result<SanType, MeshCaError> {
