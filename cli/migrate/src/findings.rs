@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::json;
 use torii_client::table::TextTable;
 use torii_resource::ResourceKey;
+use torii_resource::text::short_list;
 
 use super::comparison::{Difference, Differences, Effect, digest};
 use super::report::{MigrationReport, MigrationStatus};
@@ -281,12 +282,8 @@ impl Findings {
     }
 }
 
-fn first_of<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
-    let first = items.next().cloned().unwrap_or_default();
-    match items.count() {
-        0 => first,
-        count => format!("{first} and {count} more"),
-    }
+fn first_of<'a>(items: impl Iterator<Item = &'a String>) -> String {
+    short_list(items, ", ", 1)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use serde::Serialize;
 use torii_client::table::TextTable;
 use torii_client::terminal::TextStyle;
 use torii_resource::ResourceKey;
+use torii_resource::text::short_list;
 
 /// Number of names that a row of the table shows.
 const SHOWN_NAMES: usize = 2;
@@ -135,17 +136,12 @@ impl MigrationReport {
     pub fn render(&self, color: bool) -> String {
         let mut table = TextTable::new(&["STATUS", "KIND", "NAMES", "DETAIL"], color);
         for row in self.rows() {
-            let names: Vec<_> = row.names.iter().map(String::as_str).collect();
-            let cells = match names.split_at_checked(SHOWN_NAMES) {
-                _ if row.status >= MigrationStatus::Missing
-                    || self.unabbreviated.contains(row.detail) =>
-                {
-                    names.iter().map(ToString::to_string).collect()
-                }
-                Some((shown, others @ [_, ..])) => {
-                    vec![format!("{} and {} more", shown.join(", "), others.len())]
-                }
-                _ => vec![names.join(", ")],
+            let cells = if row.status >= MigrationStatus::Missing
+                || self.unabbreviated.contains(row.detail)
+            {
+                row.names.iter().map(ToString::to_string).collect()
+            } else {
+                vec![short_list(row.names, ", ", SHOWN_NAMES)]
             };
             for names in &cells {
                 let rest = [row.kind, names, row.detail].map(|text| (text, None));

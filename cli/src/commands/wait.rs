@@ -11,6 +11,7 @@ use torii_api_types::status::{
 use torii_client::{BatchResponse, RestClient};
 use torii_resource::ResourceKey;
 use torii_resource::duration::DurationArg;
+use torii_resource::text::short_list;
 
 use crate::error::{Exit, Failure};
 use crate::output::error::{note, print_stderr};
@@ -280,15 +281,8 @@ fn success_message(revision: u64, served: &[String]) -> String {
             "revision {revision} is stored in every connected zone; it changes no running proxy\n"
         );
     }
-    let (named, others) = served.split_at(served.len().min(MAX_NAMED_PROXIES));
-    let others = match others.len() {
-        0 => String::new(),
-        count => format!(" and {count} more"),
-    };
-    format!(
-        "revision {revision} is served by: {}{others}\n",
-        named.join(", ")
-    )
+    let proxies = short_list(served, ", ", MAX_NAMED_PROXIES);
+    format!("revision {revision} is served by: {proxies}\n")
 }
 
 fn progress_text(propagation: &PropagationStatus) -> String {

@@ -24,6 +24,7 @@ mod outcome;
 mod policy_rank;
 mod source;
 pub mod tags;
+pub mod text;
 pub mod violation;
 
 pub use clock_offset::clock_offset;

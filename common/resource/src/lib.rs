@@ -46,6 +46,6 @@ pub use registry::KindEntry;
 pub use torii_core::{
     CompactMap, CompactMapIter, Interner, KindName, Outcome, Resource, ResourceKey, Revision,
     Stamp, Violation, Violations, audit, cmp_text, digest, duration, envoy_checks, hostname,
-    http_match, http_path, meta, tags, violation,
+    http_match, http_path, meta, tags, text, violation,
 };
 pub use zone_scope::ZoneSelection;

@@ -12,6 +12,7 @@ use torii_api_types::status::{
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
 use torii_proto::kuma::system::v1alpha1::zone::Drain;
 use torii_resource::kinds::Zone;
+use torii_resource::text::short_list;
 use torii_resource::{Kind as _, ResourceKey};
 use torii_status::{backends_only_in, hostname_table, hostnames_only_in, why_not_drainable};
 use torii_store::Change;
@@ -21,11 +22,7 @@ use crate::status::gossip::SharedStatus;
 const MAX_NAMED: usize = 10;
 
 fn list(names: &[&str]) -> String {
-    let shown = names[..names.len().min(MAX_NAMED)].join(", ");
-    match names.len().saturating_sub(MAX_NAMED) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+    short_list(names, ", ", MAX_NAMED)
 }
 
 fn drain_of(spec: &[u8]) -> Option<Drain> {

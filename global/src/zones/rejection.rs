@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use torii_kds::sender::RejectedResponse;
 use torii_resource::meta::label;
 use torii_resource::name::hashed;
+use torii_resource::text::short_list;
 use torii_resource::{Resource, ResourceKey};
 use torii_store::View;
 
@@ -31,16 +32,12 @@ pub(super) fn describe(view: &View, rejected: &RejectedResponse) -> String {
     let stored = view.list(rejected.type_name.as_str());
     let mut candidates: Vec<_> = stored.filter(|resource| was_sent(resource)).collect();
     candidates.sort_by_key(|resource| Reverse(resource.modified));
-    let names = candidates.iter().take(MAX_NAMES);
-    let names: Vec<String> = names.map(|resource| resource.key.to_string()).collect();
-    let (names, message) = (names.join(", "), &rejected.message);
+    let keys = candidates.iter().map(|resource| &resource.key);
+    let names = short_list(keys, ", ", MAX_NAMES);
+    let message = &rejected.message;
     match candidates.len() {
         0 => message.clone(),
         1 => format!("{names}: {message}"),
-        2..=MAX_NAMES => format!("at least one of {names}: {message}"),
-        count => format!(
-            "at least one of {names} and {} more: {message}",
-            count - MAX_NAMES
-        ),
+        _ => format!("at least one of {names}: {message}"),
     }
 }

@@ -12,6 +12,7 @@ use torii_ir::edge::{
     LimitKey, Maintenance, SessionPersistence, SharedRateLimit, Underscores,
 };
 use torii_ir::{Chain, CorsRules, HttpPolicies, Source, Sourced, Traffic};
+use torii_resource::text::short_list;
 
 use crate::limits::format_duration;
 
@@ -218,13 +219,7 @@ impl<'a> PolicyNode<'a> {
 }
 
 fn list(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
-    let mut items = items.into_iter();
-    let shown = Vec::from_iter(items.by_ref().take(MAX_LISTED).map(|item| item.to_string()))
-        .join(separator);
-    match items.count() {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+    short_list(items, separator, MAX_LISTED)
 }
 
 fn describe_client(settings: &ClientSettings) -> String {

@@ -1,6 +1,7 @@
 //! `torii get hostnames`: lists mesh hostnames and hostname conflicts.
 
 use torii_api::inspect::hostnames::{HostnameEntry, HostnameList};
+use torii_resource::text::short_list;
 
 use crate::error::{Exit, Failure};
 use crate::output::error::print_stderr;
@@ -125,8 +126,5 @@ fn format_addresses(name: &HostnameEntry) -> String {
 }
 
 fn format_meshes(meshes: &[String]) -> String {
-    match meshes.len().saturating_sub(MAX_MESHES) {
-        0 => meshes.join(","),
-        more => format!("{} and {more} more", meshes[..MAX_MESHES].join(",")),
-    }
+    short_list(meshes, ",", MAX_MESHES)
 }

@@ -126,7 +126,7 @@ pub(crate) async fn execute(
                 let mut unassigned = hostnames::conflict_warnings(request, &batch.intents).await;
                 // Truncate only these. The other warnings are already truncated, and a second pass
                 // would miscount the omitted ones.
-                truncate_list(&mut unassigned, |omitted| format!("and {omitted} more"));
+                truncate_warnings(&mut unassigned);
                 batch.warnings.extend(unassigned);
                 batch.add_gateway_warnings(request, &before, false).await;
                 Ok(commit_response(request, &batch, &written))
@@ -181,7 +181,7 @@ fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Ve
         WriteOp::Delete(_) => None,
     });
     let mut warnings = warnings.collect();
-    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+    truncate_warnings(&mut warnings);
     warnings
 }
 
@@ -342,7 +342,7 @@ impl ParsedBatch {
                 }
             }
         }
-        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        truncate_warnings(&mut warnings);
         if !intents
             .iter()
             .any(|intent| ROUTE_KINDS.contains(&intent.key().kind.as_str()))
@@ -390,7 +390,7 @@ impl ParsedBatch {
             let warning = owner_label::warning(owner, before.get(key), labels, outcome);
             warnings.extend(warning.map(|warning| format!("{key}: {warning}")));
         }
-        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        truncate_warnings(&mut warnings);
         self.warnings.extend(warnings);
     }
 
@@ -425,7 +425,7 @@ impl ParsedBatch {
             &self.intents,
             is_dry_run,
         ));
-        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        truncate_warnings(&mut warnings);
         self.warnings.extend(warnings);
     }
 
@@ -485,6 +485,10 @@ pub(super) fn truncate_list<T>(list: &mut Vec<T>, summary: impl FnOnce(usize) ->
         list.truncate(MAX_LISTED);
         list.push(summary(omitted));
     }
+}
+
+fn truncate_warnings(warnings: &mut Vec<String>) {
+    truncate_list(warnings, |omitted| format!("and {omitted} more"));
 }
 
 pub(crate) fn put_intent(resource: ParsedResource) -> WriteIntent {

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use torii_auth::keys::{KeySecretRole, REPLACED_SUFFIX};
 use torii_auth::{AccessVerb, Target, TokenFamily};
+use torii_resource::text::short_list;
 use torii_resource::{ParsedResource, ResourceKey};
 
 use crate::api::Api;
@@ -138,9 +139,5 @@ impl SigningKeyUsage {
 }
 
 fn list(names: &[String]) -> String {
-    let (shown, omitted) = names.split_at(names.len().min(MAX_NAMES));
-    match omitted.len() {
-        0 => shown.join(", "),
-        omitted => format!("{} and {omitted} more", shown.join(", ")),
-    }
+    short_list(names, ", ", MAX_NAMES)
 }

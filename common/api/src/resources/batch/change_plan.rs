@@ -17,7 +17,7 @@ use torii_runtime::clock;
 use torii_runtime::shares::{FairSemaphore, ShareLimits, current_user};
 use torii_store::{Batch, Outcome, View};
 
-use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
+use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_warnings};
 use crate::authn::authz::reports::ReportFilter;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::write::{self, AdmittedBatch, BatchError, DryRunResult};
@@ -150,7 +150,7 @@ pub(crate) async fn warnings(
             problem.detail
         )),
     }
-    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+    truncate_warnings(&mut warnings);
     warnings
 }
 
