@@ -115,23 +115,6 @@ async fn backups_of_earlier_builds_verify_and_restore() {
     }
 }
 
-#[test]
-fn backup_of_format_1_is_refused_and_left_unchanged() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack(&Path::new(FIXTURES).join(WITH_BACKUP_FORMAT_1), dir.path());
-    let backup = dir.path().join("global.backup");
-    let before = fs::read(&backup).unwrap();
-    let output = Command::new(crate::binary())
-        .args(["global", "snapshot", "verify", "global.backup"])
-        .args(["--key-file", "backup.keys"])
-        .current_dir(dir.path())
-        .output()
-        .unwrap();
-    assert!(!output.status.success());
-    assert_contains(&String::from_utf8_lossy(&output.stderr), "has format 1");
-    assert_eq!(fs::read(&backup).unwrap(), before);
-}
-
 async fn check_data_directories(archive: &Path) {
     let local = deployment_from_fixture(archive).await;
     let file = |name| local.layout().file(name);

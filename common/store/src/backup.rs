@@ -24,8 +24,6 @@ use crate::version::NewerFormat;
 mod record;
 
 const MAGIC: &[u8; 8] = b"TORIIBK2";
-/// The format of unreleased builds, which is only recognized.
-const MAGIC_V1: &[u8; 8] = b"TORIIBK1";
 
 /// Backup header. Stored in plaintext, so it can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,11 +98,6 @@ impl Backup {
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
         NewerFormat::check_magic(&magic, MAGIC)?;
-        if &magic == MAGIC_V1 {
-            return Err(invalid_data(
-                "the backup has format 1, which only development builds read. Restore it with the build that wrote it, upgrade that cluster, and save a new backup",
-            ));
-        }
         if &magic != MAGIC {
             return Err(invalid_data("the file is not a backup"));
         }
@@ -299,13 +292,6 @@ mod tests {
         bytes[7] += 1;
         let error = Backup::read(&*bytes, None).unwrap_err();
         assert!(NewerFormat::find(&error).is_some(), "{error}");
-    }
-
-    #[test]
-    fn format_1_is_refused_by_name() {
-        let error = Backup::read(&b"TORIIBK1 and its contents"[..], None).unwrap_err();
-        assert!(error.to_string().contains("has format 1"), "{error}");
-        assert!(NewerFormat::find(&error).is_none());
     }
 
     #[test]

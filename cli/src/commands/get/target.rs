@@ -3,7 +3,6 @@
 use serde_json::Value;
 use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_client::{ClientError, RestClient};
-use torii_resource::gateway_api;
 use torii_resource::kind::Descriptor;
 use torii_resource::labels::LabelSelector;
 
@@ -78,11 +77,6 @@ impl GetTarget {
                 }
                 Err(ClientError::Rejected(problem))
                     if *self == Self::All && problem.status == 403 => {}
-                // An older control plane does not have these kinds.
-                Err(ClientError::Rejected(problem))
-                    if *self == Self::All
-                        && problem.status == 404
-                        && gateway_api::is_kind(kind.name) => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -46,7 +46,7 @@ const MAX_REQUEST_BYTES: u64 = 64;
 pub struct AdminTokenResponse {
     /// The admin token.
     pub token: String,
-    /// Address of the REST API. Older control planes do not send it.
+    /// Address of the REST API.
     pub address: Option<SocketAddr>,
     /// PEM certificates that verify the REST API.
     pub ca_pem: String,

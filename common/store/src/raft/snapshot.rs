@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::StoreDir;
-use crate::raft::snapshot::format::{load, obsolete_format, write};
+use crate::raft::snapshot::format::{load, write};
 use crate::raft::snapshot::framing::invalid_data;
 use crate::raft::types::SnapshotMeta;
 use crate::sim::failpoint;
@@ -25,8 +25,6 @@ pub(crate) use crate::raft::snapshot::receiver::{
 };
 
 const CURRENT_FILE: &str = "current.snapshot";
-/// A received snapshot that a development build had not installed yet. Its log may already depend on it.
-const OBSOLETE_FILE: &str = "arrived.snapshot";
 /// Suffix of incomplete files.
 const TEMP_SUFFIX: &str = ".tmp";
 
@@ -52,14 +50,10 @@ impl SnapshotStore {
     ) -> io::Result<(Self, Option<(SnapshotMeta, SnapshotContents)>)> {
         dir.ensure_exists()?;
         let names = dir.list()?;
-        let exists = |name: &str| names.iter().any(|listed| listed == name);
-        if exists(OBSOLETE_FILE) {
-            return Err(obsolete_format(&format!("the file {OBSOLETE_FILE}")));
-        }
         for name in names.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
             dir.remove(name)?;
         }
-        let loaded = if exists(CURRENT_FILE) {
+        let loaded = if names.iter().any(|name| name == CURRENT_FILE) {
             Some(load(&*dir, CURRENT_FILE, &keys)?)
         } else {
             None

@@ -28,8 +28,7 @@ pub(super) const TOKEN_ANNOTATION: &str = "torii.io/proxy-token";
 pub(crate) struct TokenAnnotation {
     /// Mesh of the gateway proxies.
     pub(crate) mesh: String,
-    /// Tags of the gateway proxies, as `KEY=VALUE` separated by commas. Earlier versions stored only
-    /// the service, so their tokens, which have no proxy type, are replaced.
+    /// Tags of the gateway proxies, as `KEY=VALUE` separated by commas.
     pub(crate) tags: String,
     /// Digest of the zone's CA certificate, which is stored in the same Secret.
     pub(crate) ca_digest: String,

@@ -314,7 +314,7 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
 
 /// Returns the error for intact data that only development builds read. Its kind is not
 /// `InvalidData`, so the directory is not quarantined.
-pub(super) fn obsolete_format(found: &str) -> io::Error {
+fn obsolete_format(found: &str) -> io::Error {
     io::Error::other(format!(
         "the directory has {found}, which only development builds read: run the build that wrote it, or start with an empty data directory"
     ))

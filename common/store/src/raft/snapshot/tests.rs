@@ -153,12 +153,13 @@ fn files_of_development_builds_are_refused_and_left_unchanged() {
     let checksum = crc32fast::hash(&format_3);
     format_3.extend(checksum.to_le_bytes());
 
-    for (name, bytes) in [(OBSOLETE_FILE, current), (CURRENT_FILE, format_3)] {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join(name), &bytes).unwrap();
-        let error = open(dir.path()).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::Other, "{name}: {error}");
-        assert!(error.to_string().contains("development builds"), "{error}");
-        assert_eq!(std::fs::read(dir.path().join(name)).unwrap(), bytes);
-    }
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join(CURRENT_FILE), &format_3).unwrap();
+    let error = open(dir.path()).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::Other, "{error}");
+    assert!(error.to_string().contains("development builds"), "{error}");
+    assert_eq!(
+        std::fs::read(dir.path().join(CURRENT_FILE)).unwrap(),
+        format_3
+    );
 }
