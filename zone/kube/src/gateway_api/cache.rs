@@ -100,18 +100,11 @@ impl ClusterCache {
         }
     }
 
+    /// Stores or removes an object, and records what that makes out of date.
     fn set(&mut self, key: WatchedKey, new: Option<CachedObject>, mut links: ObjectLinks) {
         links.is_root |= new.is_none() && self.stored_classes.contains(&key);
         if key.kind == WatchedKind::Gateway {
-            // A deleted class goes with its last Gateway.
-            let classes = self.selection.parents(&key).iter();
-            self.changes.resources.extend(
-                classes
-                    .filter(|class| {
-                        self.stored_classes.contains(class) && !self.objects.contains_key(class)
-                    })
-                    .cloned(),
-            );
+            self.mark_deleted_class(&key);
         }
         let old = self.objects.remove(&key);
         let is_same = match (&old, &new) {
@@ -139,11 +132,7 @@ impl ClusterCache {
             }
             if key.kind == WatchedKind::GatewayClass {
                 // The copies of global Gateways have a class too, but no link to it.
-                let later = self.objects.range(WatchedKind::Gateway.key("", "")..);
-                let gateways = later.map(|(key, _)| key);
-                let gateways = gateways.take_while(|key| key.kind == WatchedKind::Gateway);
-                self.changes.statuses.extend(gateways.clone().cloned());
-                self.changes.definitions.extend(gateways.cloned());
+                self.mark_all_gateways();
             }
             self.mark_data_changed(&key);
             self.selection.set(&key, links);
@@ -152,6 +141,25 @@ impl ClusterCache {
         }
         if let Some(new) = new {
             self.objects.insert(key, new);
+        }
+    }
+
+    /// Marks the class of a Gateway if it is deleted, because its resource goes with its last Gateway.
+    fn mark_deleted_class(&mut self, gateway: &WatchedKey) {
+        for class in self.selection.parents(gateway) {
+            if self.stored_classes.contains(class) && !self.objects.contains_key(class) {
+                self.changes.resources.insert(class.clone());
+            }
+        }
+    }
+
+    fn mark_all_gateways(&mut self) {
+        for (key, _) in self.objects.range(WatchedKind::Gateway.key("", "")..) {
+            if key.kind != WatchedKind::Gateway {
+                break;
+            }
+            self.changes.statuses.insert(key.clone());
+            self.changes.definitions.insert(key.clone());
         }
     }
 
@@ -263,9 +271,13 @@ impl ClusterCache {
 
     pub(super) fn clear_global(&mut self) {
         self.selection.clear(WatchedKind::GlobalResource);
-        let keys = self.port_targets.keys();
-        let keys = keys.filter(|key| key.kind == WatchedKind::GlobalResource);
-        for key in keys.cloned().collect::<Vec<_>>() {
+        let keys: Vec<_> = self
+            .port_targets
+            .keys()
+            .filter(|key| key.kind == WatchedKind::GlobalResource)
+            .cloned()
+            .collect();
+        for key in keys {
             self.set_port_targets(&key, Vec::new());
         }
     }
@@ -293,11 +305,11 @@ impl ClusterCache {
         if std::mem::take(&mut self.have_gateways_changed) {
             self.reconsider_all_policies();
         }
-        let (objects, target, is_shared) = (&self.objects, self.target, self.is_shared);
+        let objects = &self.objects;
         let changed = self.selection.update(
             |selection, key| {
-                !(is_shared && key.kind.is_edge())
-                    || policies::belongs_to(target, key, objects, selection)
+                !(self.is_shared && key.kind.is_edge())
+                    || policies::belongs_to(self.target, key, objects, selection)
             },
             |from, to| is_permitted(objects, from, to),
         );
@@ -307,9 +319,11 @@ impl ClusterCache {
                 self.changes.definitions.insert(key.clone());
             }
             // An object that stays selected can still have a status entry for this one.
-            let affected = self.selection.needs(&key).chain([&key]);
-            let affected = affected.filter(|key| key.kind.has_status());
-            self.changes.statuses.extend(affected.cloned());
+            for affected in self.selection.needs(&key).chain([&key]) {
+                if affected.kind.has_status() {
+                    self.changes.statuses.insert(affected.clone());
+                }
+            }
             self.changes.resources.insert(key);
         }
     }
@@ -380,8 +394,9 @@ impl ClusterCache {
                 Some(spec)
             }
             CachedObject::Service(service) => {
-                let slices = neighbors(&self.slices, key).filter_map(|key| self.slice(key));
-                let slices: Vec<_> = slices.collect();
+                let slices: Vec<_> = neighbors(&self.slices, key)
+                    .filter_map(|key| self.slice(key))
+                    .collect();
                 Some(json!(with_endpoints(service, &slices, &self.sidecars)))
             }
             CachedObject::Namespace(labels) => Some(json!(KubernetesNamespace {
@@ -400,10 +415,10 @@ impl ClusterCache {
     /// Returns the `parametersRef` of a selected class.
     pub(super) fn class_reference(&self, name: &str) -> Option<ObjectRef> {
         let key = WatchedKind::GatewayClass.key("", name);
-        let class: GatewayClass = self.api_object(&key)?.spec();
-        class
-            .parameters_ref
-            .filter(|_| self.selection.contains(&key))
+        if !self.selection.contains(&key) {
+            return None;
+        }
+        self.api_object(&key)?.spec::<GatewayClass>().parameters_ref
     }
 
     /// Returns the control plane of a Gateway or ListenerSet, or `None` if it is not Torii's.
@@ -421,9 +436,10 @@ impl ClusterCache {
 
     /// Returns the definition of a Gateway, or `None` if it is not selected.
     pub(super) fn definition(&self, key: &WatchedKey) -> Option<GatewayDefinition> {
-        let gateway = self
-            .api_object(key)
-            .filter(|_| self.selection.contains(key))?;
+        if !self.selection.contains(key) {
+            return None;
+        }
+        let gateway = self.api_object(key)?;
         let listening = self
             .ports_of_sets(key)
             .map(|(port, _)| port)
@@ -451,19 +467,22 @@ fn is_permitted(
     from: &WatchedKey,
     to: &WatchedKey,
 ) -> bool {
+    // These come from the global control plane, and their keys have no namespace.
+    let is_from_global = matches!(
+        from.kind,
+        WatchedKind::GlobalResource | WatchedKind::GlobalCandidates
+    );
+    if to.kind != WatchedKind::Secret || is_from_global || from.namespace == to.namespace {
+        return true;
+    }
     let kind = WatchedKind::ReferenceGrant;
-    let is_granted = || {
-        let mut grants = objects
-            .range(kind.key(&to.namespace, "")..)
-            .take_while(|(key, _)| key.kind == kind && key.namespace == to.namespace);
-        grants.any(|(_, grant)| {
-            matches!(grant, CachedObject::Api(grant) if grants_secret(&grant.spec(), from, &to.name))
+    objects
+        .range(kind.key(&to.namespace, "")..)
+        .take_while(|(key, _)| key.kind == kind && key.namespace == to.namespace)
+        .any(|(_, grant)| match grant {
+            CachedObject::Api(grant) => grants_secret(&grant.spec(), from, &to.name),
+            _ => false,
         })
-    };
-    to.kind != WatchedKind::Secret
-        || from.kind <= WatchedKind::GlobalCandidates
-        || from.namespace == to.namespace
-        || is_granted()
 }
 
 fn ports(object: &Option<CachedObject>) -> &[GatewayPort] {
