@@ -1,6 +1,6 @@
 //! Combines the zones' reports of policy references that match nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::status::{ProblemCode, ReportedZone, ZoneKind};
 use torii_resource::kinds::Mesh;
@@ -13,35 +13,56 @@ use torii_store::View;
 /// and Services exist in only some of the zones that receive the policy. A Kuma zone reports no
 /// references, so the top-level target may be one of its proxies.
 pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) {
-    let mut reports: BTreeMap<(Option<ResourceKey>, String), usize> = BTreeMap::new();
-    let problems = zones.iter().flat_map(|zone| &zone.problems);
-    for problem in problems.filter(|problem| problem.code == ProblemCode::TargetNotFound) {
-        let reference = (problem.resource.clone(), problem.field.clone());
-        *reports.entry(reference).or_default() += 1;
+    // The number of reports about each field of each policy.
+    let mut reports: BTreeMap<(ResourceKey, String), usize> = BTreeMap::new();
+    for problem in zones.iter().flat_map(|zone| &zone.problems) {
+        if problem.code == ProblemCode::TargetNotFound
+            && let Some(policy) = &problem.resource
+        {
+            *reports
+                .entry((policy.clone(), problem.field.clone()))
+                .or_default() += 1;
+        }
     }
-    reports.retain(|(resource, field), count| {
-        let selection = resource.as_ref().and_then(|key| receiving_zones(key, view));
-        selection.is_some_and(|selection| {
-            // A zone can try a patch's modifications only on the proxies that the patch selects.
-            let patch = resource
-                .as_ref()
-                .filter(|_| field.starts_with("spec.default.appendModifications["));
-            let receivers = zones.iter().filter(|zone| {
-                selection.contains(&zone.name)
-                    && patch.is_none_or(|key| zone.policy_effects.contains_key(key))
-            });
-            receivers
-                .filter(|zone| may_have_target(zone, field))
-                .count()
-                > *count
-        })
-    });
-    for zone in zones.iter_mut().filter(|_| !reports.is_empty()) {
-        zone.problems.retain(|problem| {
-            problem.code != ProblemCode::TargetNotFound
-                || !reports.contains_key(&(problem.resource.clone(), problem.field.clone()))
+    let mut matched = BTreeSet::new();
+    for ((policy, field), count) in reports {
+        if count < count_candidate_zones(zones, &policy, &field, view) {
+            matched.insert((policy, field));
+        }
+    }
+    if matched.is_empty() {
+        return;
+    }
+    for zone in zones {
+        zone.problems.retain(|problem| match &problem.resource {
+            Some(policy) if problem.code == ProblemCode::TargetNotFound => {
+                !matched.contains(&(policy.clone(), problem.field.clone()))
+            }
+            _ => true,
         });
     }
+}
+
+/// Counts the zones in which the reference in `field` could match. Returns 0 unless the policy is global.
+fn count_candidate_zones(
+    zones: &[ReportedZone],
+    policy: &ResourceKey,
+    field: &str,
+    view: &View,
+) -> usize {
+    let Some(selection) = receiving_zones(policy, view) else {
+        return 0;
+    };
+    // A zone can try a patch's modifications only on the proxies that the patch selects.
+    let needs_proxies = field.starts_with("spec.default.appendModifications[");
+    zones
+        .iter()
+        .filter(|zone| {
+            selection.contains(&zone.name)
+                && may_have_target(zone, field)
+                && (!needs_proxies || zone.policy_effects.contains_key(policy))
+        })
+        .count()
 }
 
 /// Returns whether a zone that does not report the reference in `field` may have its target.
