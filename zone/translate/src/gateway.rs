@@ -110,6 +110,44 @@ impl Translator {
             }
             None => self.update_mesh_gateway(view, &mut report),
         };
+        self.update_policy_clusters(view);
+        self.routing.report(&mut report);
+
+        let mesh = &view.upstreams.mesh;
+        let needs_mesh_ca =
+            mesh.mtls().is_some() && (sends_to_mesh || !self.needs.services.is_empty());
+        let needs_all_cas = listeners
+            .iter()
+            .flat_map(|listener| &listener.chains)
+            .any(|chain| chain.tls == ir::DownstreamTls::Mesh);
+        secrets.extend(self.needs.secrets.clone());
+        secrets.extend(self.routing.clusters.trust_bundles());
+        for (name, bundle) in
+            secrets::trust_bundles(view, needs_mesh_ca, needs_all_cas, &mut report)
+        {
+            secrets.insert(name, Arc::new(bundle));
+        }
+        let failover_port =
+            ApiInput::of(view).and_then(|input| self.api.failover_port(input, &mut report));
+        if let Some(port) = &failover_port {
+            failover::add_clients(view, port, &mut secrets);
+        }
+        self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
+
+        self.update_proxies(view, listeners, failover_port);
+        let gateway = self.assemble(view, source, needs_mesh_ca || needs_all_cas, &mut report);
+        self.report_ineffective(view, &gateway, &mut report);
+        let (errors, notes) = report.finish();
+        Translation {
+            gateway,
+            proxies: self.proxies.clone(),
+            errors,
+            notes,
+        }
+    }
+
+    /// Updates the clusters that edge policies and health endpoints need, besides those of the routes.
+    fn update_policy_clusters(&mut self, view: &GatewayGroupView) {
         self.needs.update(
             self.routing.needed_policies(),
             view,
@@ -121,29 +159,23 @@ impl Translator {
             &view.backend_faults,
             &mut self.routing.clusters,
         );
-        secrets.extend(self.needs.secrets.clone());
-        self.routing.report(&mut report);
-        secrets.extend(self.routing.clusters.trust_bundles());
-        let mesh = &view.upstreams.mesh;
-        let own_ca = mesh.mtls().is_some() && (sends_to_mesh || !self.needs.services.is_empty());
-        let mut chains = listeners.iter().flat_map(|listener| &listener.chains);
-        let all_cas = chains.any(|chain| chain.tls == ir::DownstreamTls::Mesh);
-        let bundles = secrets::trust_bundles(view, own_ca, all_cas, &mut report).into_iter();
-        secrets.extend(bundles.map(|(name, secret)| (name, Arc::new(secret))));
-        let failover_port =
-            ApiInput::of(view).and_then(|input| self.api.failover_port(input, &mut report));
-        if let Some(port) = &failover_port {
-            failover::add_clients(view, port, &mut secrets);
-        }
-        self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
+    }
 
+    /// Replaces the translator for single proxies, unless it is unchanged.
+    fn update_proxies(
+        &mut self,
+        view: &GatewayGroupView,
+        listeners: Arc<[ir::Listener]>,
+        failover_port: Option<ir::FailoverPort>,
+    ) {
+        let mesh = &view.upstreams.mesh;
         let service: Arc<str> = name::service(&view.tags).unwrap_or_default().into();
         let log = policies::log(view).and_then(|log| access_log::legacy::backend(&log.spec, mesh));
         let trace =
             policies::trace(view).and_then(|trace| tracing::legacy::backend(&trace.spec, mesh));
         let proxies = ProxyTranslator {
             mesh: mesh.name.clone(),
-            service: service.clone(),
+            service,
             telemetry: GatewayTelemetry::new(view, &listeners),
             listeners,
             failover_port,
@@ -153,8 +185,18 @@ impl Translator {
         if *self.proxies != proxies {
             self.proxies = Arc::new(proxies);
         }
+    }
 
-        let gateway = ir::Gateway {
+    /// Builds the IR from the updated caches, and translates the settings that have no cache.
+    fn assemble(
+        &mut self,
+        view: &GatewayGroupView,
+        source: Option<ir::Source>,
+        needs_identity: bool,
+        report: &mut Diagnostics,
+    ) -> ir::Gateway {
+        let mesh = &view.upstreams.mesh;
+        ir::Gateway {
             source,
             mesh: mesh.name.clone(),
             zone: view.upstreams.zone.clone(),
@@ -167,35 +209,35 @@ impl Translator {
             endpoints: self.routing.clusters.endpoints.clone(),
             secrets: self.secrets.clone(),
             on_demand_certificates: self.api.on_demand_certificates(),
-            needs_identity: own_ca || all_cas,
+            needs_identity,
             agent_users: self.needs.agent_users.clone(),
             rate_limits: rate_limit::for_gateway(view),
-            collector: trace
-                .and_then(|backend| tracing::legacy::collector(backend, &mesh.name, &mut report)),
-            proxy_patches: proxy_patch::mesh::translate(&view.matched, &mut report),
+            collector: self
+                .proxies
+                .trace
+                .as_ref()
+                .and_then(|backend| tracing::legacy::collector(backend, &mesh.name, report)),
+            proxy_patches: proxy_patch::mesh::translate(&view.matched, report),
             patches: policies::template(view)
-                .map(|template| proxy_patch::legacy::translate(template, &mut report)),
-            service,
-        };
+                .map(|template| proxy_patch::legacy::translate(template, report)),
+            service: self.proxies.service.clone(),
+        }
+    }
+
+    /// Reports the backends that fail, and the policies that have no effect.
+    fn report_ineffective(
+        &self,
+        view: &GatewayGroupView,
+        gateway: &ir::Gateway,
+        report: &mut Diagnostics,
+    ) {
         self.routing
             .clusters
-            .report_failures(&gateway, &self.needs.services, &mut report);
-        ineffective::report(view, &mut report);
+            .report_failures(gateway, &self.needs.services, report);
+        ineffective::report(view, report);
         if let Some(source) = &gateway.source {
             let backends = |service: Option<&str>| self.routing.clusters.destinations(service);
-            ineffective::report_listener_policies(
-                view,
-                &source.resource.key(),
-                backends,
-                &mut report,
-            );
-        }
-        let (errors, notes) = report.finish();
-        Translation {
-            gateway,
-            proxies: self.proxies.clone(),
-            errors,
-            notes,
+            ineffective::report_listener_policies(view, &source.resource.key(), backends, report);
         }
     }
 

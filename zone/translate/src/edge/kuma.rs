@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use torii_gateway_api::edge::{AttachedPolicy, MeshEdgePolicies};
 use torii_index::{GatewayGroupView, ListenerView};
+use torii_ir::edge::Challenges;
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, Diagnostics};
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
@@ -23,19 +24,21 @@ pub(crate) fn of_route<'a>(
         .by_target
         .get(route)
         .into_iter()
-        .flat_map(|all| all.iter())
+        .flat_map(|targeting| targeting.iter())
         .map(|(_, attached)| attached)
 }
 
+/// Returns the policies that target the MeshGateway, each with the tags that select its listeners.
 fn of_gateway(view: &GatewayGroupView) -> &[(Tags, AttachedPolicy)] {
-    let all = view
-        .gateway
-        .as_ref()
-        .and_then(|gateway| view.edge_policies.by_target.get(&gateway.key));
-    all.map_or(&[], |all| all)
+    if let Some(gateway) = &view.gateway
+        && let Some(policies) = view.edge_policies.by_target.get(&gateway.key)
+    {
+        return policies;
+    }
+    &[]
 }
 
-/// Only the MeshGateway's own tags count, because whoever runs a proxy chooses the others.
+/// Only the MeshGateway's own tags count, because the operator of a proxy chooses the others.
 fn selects(tags: &Tags, view: &GatewayGroupView, listener: &ListenerView) -> bool {
     let common = view.gateway.as_ref().map(|gateway| &gateway.tags);
     tags.iter()
@@ -44,15 +47,15 @@ fn selects(tags: &Tags, view: &GatewayGroupView, listener: &ListenerView) -> boo
 
 /// Returns the policies of a listener.
 pub(crate) fn of_listener(view: &GatewayGroupView, listener: &ListenerView) -> Vec<AttachedPolicy> {
-    let selected = of_gateway(view)
-        .iter()
-        .filter(|(tags, _)| selects(tags, view, listener));
-    let mut attached: Vec<_> = selected.map(|(_, attached)| attached.clone()).collect();
+    let mut attached = Vec::new();
+    for (tags, policy) in of_gateway(view) {
+        if selects(tags, view, listener) {
+            attached.push(policy.clone());
+        }
+    }
     for closed in &view.edge_policies.closed {
-        if view
-            .gateway
-            .as_ref()
-            .is_some_and(|gateway| gateway.key == closed.gateway)
+        if let Some(gateway) = &view.gateway
+            && gateway.key == closed.gateway
             && let Some(hostname) = hostname::normalize(&listener.spec.hostname)
         {
             attached.extend(closed.attach(listener.spec.port, &hostname));
@@ -79,6 +82,21 @@ pub(crate) fn report_unselected(view: &GatewayGroupView, report: &mut Diagnostic
     }
 }
 
+/// Returns the ACME challenges for the certificates of all listeners.
+fn pending_challenges(view: &GatewayGroupView) -> Challenges {
+    let mut challenges = Challenges::default();
+    for listener in &view.listeners {
+        for source in certificate::sources(&listener.spec) {
+            if let Some(Type::Secret(name)) = &source.r#type
+                && let Some(pending) = view.edge_policies.challenges.get(name.as_str())
+            {
+                challenges.extend(pending.clone());
+            }
+        }
+    }
+    challenges
+}
+
 /// Returns the edge policies of an HTTP listener of `group`, which `chain` serves.
 pub(crate) fn listener_edge(
     view: &GatewayGroupView,
@@ -86,32 +104,24 @@ pub(crate) fn listener_edge(
     listener: &ListenerView,
     chain: &ir::Chain,
 ) -> ListenerEdge {
-    let secrets = view
-        .listeners
-        .iter()
-        .flat_map(|own| certificate::sources(&own.spec))
-        .filter_map(|source| match &source.r#type {
-            Some(Type::Secret(name)) => view.edge_policies.challenges.get(name.as_str()),
-            _ => None,
-        });
-    let challenges = secrets
-        .flatten()
-        .filter(|_| chain.tls == ir::DownstreamTls::None);
+    let challenges = if chain.tls == ir::DownstreamTls::None {
+        pending_challenges(view)
+    } else {
+        Challenges::default()
+    };
     let wildcard = group
         .listeners
         .iter()
-        .find(|(hostname, own)| hostname == ANY_HOST && own.index != listener.index);
+        .find(|(hostname, other)| hostname == ANY_HOST && other.index != listener.index);
     ListenerEdge {
         attached: of_listener(view, listener).into(),
         client: chain.client.clone(),
         is_masqueraded: super::client::is_masqueraded(view),
         verification: chain.client_validation.clone(),
-        challenges: challenges
-            .map(|(name, own)| (name.clone(), own.clone()))
-            .collect(),
+        challenges,
         of_mesh: Some(Arc::clone(&view.edge_policies)),
         of_wildcard: wildcard
-            .map(|(_, own)| of_listener(view, own))
+            .map(|(_, wildcard)| of_listener(view, wildcard))
             .unwrap_or_default(),
     }
 }
