@@ -72,8 +72,14 @@ impl Gateways {
     ) -> Result<Evaluation, OfflineError> {
         let is_selected = |name: &str| {
             let (mesh, name) = name.split_once('/').unwrap_or_default();
-            selector.mesh.as_ref().is_none_or(|own| own == mesh)
-                && selector.gateway.as_ref().is_none_or(|own| own == name)
+            selector
+                .mesh
+                .as_ref()
+                .is_none_or(|selected| selected == mesh)
+                && selector
+                    .gateway
+                    .as_ref()
+                    .is_none_or(|selected| selected == name)
         };
         let found = self.by_name.iter().filter(|(name, _)| is_selected(name));
         let found = found.map(|(name, entry)| (name.clone(), entry)).collect();
@@ -97,7 +103,7 @@ fn proxy_for(gateway: &Resource, zone: Option<&str>) -> Option<Resource> {
     let mut selectors = selectors.map(|selector| selector.r#match);
     let tags = selectors.find(|tags| {
         let pair = tags.get(label::ZONE).zip(zone);
-        pair.is_none_or(|(selected, own)| selected == "*" || selected == own)
+        pair.is_none_or(|(selected, zone)| selected == "*" || selected == zone)
     })?;
     let tags = tags.into_iter();
     let tags = tags.map(|(key, value)| (key, value.replace('*', "any")));

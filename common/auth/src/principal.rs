@@ -221,7 +221,9 @@ impl Principal {
         ring: &KeyRing,
     ) -> Option<Self> {
         let families = [TokenFamily::User, TokenFamily::GlobalUser];
-        let is_revoked = families.iter().any(|own| ring.is_revoked(own, token_id));
+        let is_revoked = families
+            .iter()
+            .any(|family| ring.is_revoked(family, token_id));
         (!is_revoked).then(|| Self {
             identity: Identity::user(name.to_owned(), groups.to_vec()),
             credential: None,

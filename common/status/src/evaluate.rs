@@ -255,11 +255,14 @@ impl<'a> Evaluation<'a> {
     }
 
     fn add_problems(&mut self, parent: Option<&ParentRef>) {
-        let (evidence, scope) = (self.evidence, self.scope);
-        let is_renamed = scope.key != scope.reported_key;
-        let own = evidence
-            .about(&scope.reported_key)
-            .chain(evidence.about(&scope.key).filter(|_| is_renamed))
+        let evidence = self.evidence;
+        let scope = self.scope;
+        let mut reported: Vec<_> = evidence.about(&scope.reported_key).collect();
+        if scope.key != scope.reported_key {
+            reported.extend(evidence.about(&scope.key));
+        }
+        let direct = reported
+            .into_iter()
             .filter(|problem| scope.owns(problem))
             .filter(|problem| parent.is_none_or(|parent| self.concerns_parent(problem, parent)));
         let inherited = evidence.shared().filter(|problem| {
@@ -275,7 +278,7 @@ impl<'a> Evaluation<'a> {
                 .iter()
                 .any(|zone| zone.name == problem.zone && zone.connected != Some(true))
         };
-        self.findings = own
+        self.findings = direct
             .chain(inherited)
             .filter(is_current)
             .cloned()
@@ -381,7 +384,7 @@ impl<'a> Evaluation<'a> {
         let has_effect = |ancestor: &ParentStatus| {
             let programmed = find(&ancestor.conditions, PROGRAMMED);
             !ancestor.gateway.is_empty()
-                && programmed.is_none_or(|own| own.reason != reason::OVERRIDDEN)
+                && programmed.is_none_or(|condition| condition.reason != reason::OVERRIDDEN)
         };
         let status = self.evidence.object(self.scope);
         if status.is_none_or(|status| status.parents.iter().any(has_effect)) {

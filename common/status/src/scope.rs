@@ -137,9 +137,11 @@ impl ResourceScope {
             || resource.label(label::ORIGIN) == Some("zone"),
             |id| !id.global,
         );
-        let zone = resource
-            .label(label::ZONE)
-            .filter(|_| is_local && is_global);
+        let zone = if is_local && is_global {
+            resource.label(label::ZONE)
+        } else {
+            None
+        };
         let reported_key = if zone.is_some() {
             ResourceKey::new(key.kind.as_str(), &key.mesh, &resource.name_in_zone())
         } else {
@@ -223,7 +225,7 @@ impl ResourceScope {
 
     /// Returns whether its conditions say if it uses something that Envoy rejected.
     pub(crate) fn has_own_rejections(&self) -> bool {
-        self.is_api_route() || matches!(&self.rule, SelectionRule::Edge(own) if own.is_complete)
+        self.is_api_route() || matches!(&self.rule, SelectionRule::Edge(edge) if edge.is_complete)
     }
 
     /// Returns the Gateway API routes whose Gateways are those of the resource: itself, or the target
@@ -316,7 +318,7 @@ impl ResourceScope {
                 .and_then(|(_, port)| port.parse::<u32>().ok());
             port.is_some_and(|port| {
                 self.listeners(proxy)
-                    .all(|(_, own)| own.port != port && own.port != 0)
+                    .all(|(_, listener)| listener.port != port && listener.port != 0)
             })
         };
         !self.is_route()
@@ -328,7 +330,7 @@ impl ResourceScope {
 
     /// Returns whether the resource can apply to `zone`.
     pub(crate) fn applies_to(&self, zone: &str) -> bool {
-        self.zone.as_ref().is_none_or(|own| own == zone)
+        self.zone.as_ref().is_none_or(|name| name == zone)
     }
 
     /// Returns whether the resource configures a proxy of `zone`. The answer errs toward `true` for
@@ -464,7 +466,7 @@ impl ResourceScope {
                     .gateway
                     .as_ref()
                     .is_some_and(|gateway| gateway.name == *name)
-                    && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
+                    && listeners.any(|(position, _)| index.is_none_or(|index| index == position))
             } else {
                 self.needs_gateway()
                     && problem.code != ProblemCode::DuplicateProxyName

@@ -403,8 +403,8 @@ impl StatusAggregate {
         }
         let document = |(name, reported): (&str, Option<(&str, ZoneState)>)| match reported {
             Some((node, mut state)) => {
-                if let Some((at, reason)) =
-                    last_disconnect.remove(name).filter(|_| !state.connected)
+                if let Some((at, reason)) = last_disconnect.remove(name)
+                    && !state.connected
                 {
                     (state.disconnected_at_unix_ms, state.disconnect_reason) = (at, reason);
                 }
@@ -476,7 +476,10 @@ fn precedence(state: &ZoneState) -> (bool, u64) {
 
 fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
     new.proxies.sort_by(|left, right| left.id.cmp(&right.id));
-    let Some(existing) = existing.filter(|_| !new.full) else {
+    if new.full {
+        return new;
+    }
+    let Some(existing) = existing else {
         return new;
     };
     new.policy_effects = new.policy_effects.or(existing.policy_effects);

@@ -237,7 +237,7 @@ impl Index {
             }
             let forbidden = resource.as_deref().and_then(|new| check_stored(new).err());
             let is_ignored = matches!(forbidden, Some(ForbiddenResource::Ignored(_)));
-            let resource = resource.filter(|_| !is_ignored);
+            let resource = if is_ignored { None } else { resource };
             let reason = forbidden.map(|forbidden| forbidden.to_string());
             affected.problems_changed |= self.forbidden.remove(&key) != reason;
             self.forbidden

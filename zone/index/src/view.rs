@@ -129,8 +129,11 @@ impl ApiGatewayView {
             return self.policies.clone();
         };
         // The names of a ListenerSet's listeners are chosen by its own namespace.
-        let own = listeners.into_iter().filter(|one| one.is_of_gateway());
-        let names: Vec<_> = own.map(|listener| &*listener.name).collect();
+        let names: Vec<_> = listeners
+            .into_iter()
+            .filter(|listener| listener.is_of_gateway())
+            .map(|listener| &*listener.name)
+            .collect();
         let mut policies = ListenerPolicies::clone(all);
         policies.matched = all.matched.filter(|policy| {
             let name = policy.listener_name();
@@ -315,7 +318,7 @@ impl SidecarView {
     /// Returns the targetRef policies that select the inbound with this port.
     pub fn matched_for_inbound(&self, port: u32) -> MatchedPolicies {
         let mut inbounds = self.proxy.attachments(&self.zone);
-        inbounds.retain(|all| all.inbound.is_some_and(|(_, own)| own == port));
+        inbounds.retain(|all| all.inbound.is_some_and(|(_, number)| number == port));
         self.matched.filter(|policy| {
             !self.matched.is_foreign(policy)
                 && inbounds.iter().any(|inbound| policy.selects(inbound))

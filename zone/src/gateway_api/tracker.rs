@@ -150,7 +150,8 @@ impl StatusTracker {
         let parents = self.shared_parents.intern(parents(&id, resource, status));
         let generation = status.observed_generation;
         let mut conditions = status.parents.iter().flat_map(|parent| &parent.conditions);
-        let is_ordering = conditions.any(|own| own.r#type == ISSUED && is_unknown(own));
+        let is_ordering =
+            conditions.any(|condition| condition.r#type == ISSUED && is_unknown(condition));
         let invalid = invalid_listeners(status);
         self.wait_for_certificates(&key, &id, invalid.as_ref(), revision);
         let previous = self.unlink(&key);
@@ -272,12 +273,15 @@ impl StatusTracker {
                     .or_else(|| proxies_of(&gateway).withheld(CONFIGURED, key, ""))
                     .or_else(|| {
                         let delivery = delivery(&gateway, section);
-                        let closed = delivery.closing_rejection.filter(|_| {
-                            let found = resolved.zip(route_ref(key));
-                            found.is_some_and(|(gateway, route)| {
-                                edge::has_policy(&object.parent_listeners(gateway), &route)
-                            })
-                        });
+                        let closed = if delivery.closing_rejection.is_some()
+                            && let Some(gateway) = resolved
+                            && let Some(route) = route_ref(key)
+                            && edge::has_policy(&object.parent_listeners(gateway), &route)
+                        {
+                            delivery.closing_rejection
+                        } else {
+                            None
+                        };
                         Some(closed.map_or_else(
                             || delivery.configured(&gateway, since),
                             |cause| ApiCondition::new(CONFIGURED, false, reason::REJECTED, cause),
@@ -305,9 +309,11 @@ impl StatusTracker {
                                     delivery(&gateway, None).enforced(&gateway, since)
                                 });
                             let unapplied = proxies_of(&gateway).health.unapplied.get(&**key);
-                            match unapplied.filter(|_| enforced.holds()) {
-                                Some(cause) => edge::not_applied(object.can_be_overridden, cause),
-                                None => enforced,
+                            match unapplied {
+                                Some(cause) if enforced.holds() => {
+                                    edge::not_applied(object.can_be_overridden, cause)
+                                }
+                                _ => enforced,
                             }
                         }
                         None => edge::not_accepted(ancestor),
@@ -403,11 +409,13 @@ impl StatusTracker {
             let message = format!("{cause}; see the status of {kind} {name}");
             ApiCondition::new(CONFIGURED, false, reason::INVALID, message)
         };
-        if let Some(invalid) = invalid.filter(|_| usable.clone().next().is_none()) {
-            let mut own = invalid
+        if let Some(invalid) = invalid
+            && usable.clone().next().is_none()
+        {
+            let mut selected = invalid
                 .iter()
                 .filter(|(name, _)| section.is_none_or(|section| section == *name));
-            return Some(if own.any(|(_, is_pending)| *is_pending) {
+            return Some(if selected.any(|(_, is_pending)| *is_pending) {
                 unknown(
                     CONFIGURED,
                     reason::PENDING,
@@ -444,7 +452,10 @@ fn is_unknown(condition: &ApiCondition) -> bool {
 }
 
 fn accepting_gateway(parent: &ParentStatus) -> Option<NamespacedName> {
-    NamespacedName::parse(&parent.gateway).filter(|_| is_accepted(&parent.conditions))
+    if !is_accepted(&parent.conditions) {
+        return None;
+    }
+    NamespacedName::parse(&parent.gateway)
 }
 
 /// Returns [`TrackedObject::parents`]. An object that is not accepted has none.

@@ -404,7 +404,9 @@ impl ProxyAdmission {
             let existing = view.get(&resource.key);
             // To replace a stored Dataplane, the token must be valid for both the stored and the
             // submitted one.
-            if let Some(stored) = existing.filter(|_| !self.supersedes_stored(token, id, &view)) {
+            if let Some(stored) = existing
+                && !self.supersedes_stored(token, id, &view)
+            {
                 let stored_proxy = self
                     .authorize_stored(token, id, &view)
                     .map_err(|status| name_taken_status(&status))?;

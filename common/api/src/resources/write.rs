@@ -276,7 +276,11 @@ pub(crate) async fn commit_all(
                     torii_audit::note::change(intent.key(), write.outcome);
                 }
                 // A write that changes nothing does not conflict with a rollout that this node had yet to see.
-                if !use_latest && written.iter().any(|own| own.outcome == Outcome::Unchanged) {
+                if !use_latest
+                    && written
+                        .iter()
+                        .any(|write| write.outcome == Outcome::Unchanged)
+                {
                     let end =
                         |view: &View| (split_into_proposals(superseded(view), BTreeMap::new()), ());
                     api.store

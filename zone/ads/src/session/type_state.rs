@@ -247,9 +247,11 @@ impl TypeState {
             if type_url == TypeUrl::Route {
                 previous.fallback = rejected.fallback;
             } else if lacks_reason(&previous.message) {
-                previous.fallback = rejected
-                    .fallback
-                    .filter(|_| lacks_reason(&rejected.message));
+                previous.fallback = if lacks_reason(&rejected.message) {
+                    rejected.fallback
+                } else {
+                    None
+                };
                 previous.message = rejected.message;
             }
             return;

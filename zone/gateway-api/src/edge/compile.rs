@@ -63,11 +63,12 @@ pub(crate) fn policy(
     };
     let spec = PolicySpec::parse(kind, &resource.spec)
         .map_err(|violations| invalid(violations.to_string()));
-    let is_overridable = matches!(&spec, Ok(PolicySpec::Authentication(own)) if own.overridable);
+    let is_overridable =
+        matches!(&spec, Ok(PolicySpec::Authentication(policy)) if policy.overridable);
     let identity_headers = match &spec {
-        Ok(PolicySpec::Authentication(own)) => super::authentication::identity_headers(own),
-        Ok(PolicySpec::Authorization(own)) => {
-            own.external.iter().flat_map(identity_headers).collect()
+        Ok(PolicySpec::Authentication(policy)) => super::authentication::identity_headers(policy),
+        Ok(PolicySpec::Authorization(policy)) => {
+            policy.external.iter().flat_map(identity_headers).collect()
         }
         _ => Vec::new(),
     };
@@ -388,9 +389,9 @@ fn authorization(spec: &spec::AuthorizationPolicy, policy: &ResourceRef) -> Poli
             claims: rule
                 .claims
                 .iter()
-                .map(|own| ir::ClaimCondition {
-                    claim: own.claim.clone(),
-                    any_of: own.any_of.clone(),
+                .map(|condition| ir::ClaimCondition {
+                    claim: condition.claim.clone(),
+                    any_of: condition.any_of.clone(),
                 })
                 .collect(),
             certificate_names: certificate
@@ -432,12 +433,9 @@ fn external(
     } else {
         let http = service.http.clone().unwrap_or_default();
         let mut headers = lowercase(&http.allowed_headers);
-        headers.extend(
-            LOGIN_PROXY_HEADERS
-                .into_iter()
-                .filter(|_| is_policy)
-                .map(str::to_owned),
-        );
+        if is_policy {
+            headers.extend(LOGIN_PROXY_HEADERS.into_iter().map(str::to_owned));
+        }
         let check = ir::HttpCheck {
             // Authelia needs the last slash. Alone, it would make the path's first segment look like a host.
             path_prefix: http.path.filter(|path| path != "/"),

@@ -372,7 +372,11 @@ impl GatewayGroup {
         };
         let members = self.member_addresses.keys().flat_map(|&(ip, admin_port)| {
             // Gateways that are not on loopback never connect to loopback addresses anyway.
-            let admin = admin_endpoint(admin_port).filter(|_| self.loopback);
+            let admin = if self.loopback {
+                admin_endpoint(admin_port)
+            } else {
+                None
+            };
             listeners.iter().map(move |port| (ip, *port)).chain(admin)
         });
         let addresses = members
@@ -463,7 +467,7 @@ impl GatewayGroup {
             let selecting = route.filter(|route| select::attaches(route, &listener.tags));
             let after = selecting.filter(|route| route.supports(spec.protocol()));
             change.affected |= before.as_ref() != after;
-            let mismatched = selecting.filter(|_| after.is_none());
+            let mismatched = if after.is_none() { selecting } else { None };
             if listener.mismatched_routes.get(name) != mismatched {
                 change.affected = true;
                 match mismatched {

@@ -134,8 +134,11 @@ impl SidecarInbounds {
                 .or_default()
                 .push(dataplane.clone());
         }
-        let affected = old.iter().chain(&new).filter(|_| old != new);
-        let affected = affected.map(SocketAddr::ip).collect();
+        let affected = if old == new {
+            Vec::new()
+        } else {
+            old.iter().chain(&new).map(SocketAddr::ip).collect()
+        };
         if !new.is_empty() {
             self.by_dataplane.insert(dataplane.clone(), new);
         }

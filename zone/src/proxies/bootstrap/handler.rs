@@ -321,9 +321,11 @@ impl Bootstrap {
         let sans: Vec<_> = match self.kuma_certificate.as_ref().map(|files| files.info()) {
             Some(info) => {
                 let addresses = info.ip_addresses.iter().map(ToString::to_string);
-                let own = node_sans.iter().filter(|_| self.token_exchange.is_some());
-                let names = info.dns_names.iter().chain(own).cloned();
-                addresses.chain(names).collect()
+                let mut sans: Vec<_> = addresses.chain(info.dns_names.iter().cloned()).collect();
+                if self.token_exchange.is_some() {
+                    sans.extend(node_sans.iter().cloned());
+                }
+                sans
             }
             None => node_sans.to_vec(),
         };
