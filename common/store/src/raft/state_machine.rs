@@ -112,7 +112,7 @@ impl StateMachine {
             Effect::Batch(batch) => updates.batches.push(Arc::new(*batch)),
             Effect::Compact(before, batch) => {
                 updates.compact_before = updates.compact_before.max(before);
-                updates.batches.extend(batch.map(|batch| Arc::new(*batch)));
+                updates.batches.push(Arc::new(*batch));
             }
             Effect::Replaced => {
                 *updates = WatchUpdates {

@@ -37,9 +37,8 @@ pub(crate) enum Effect {
     Batch(Box<Batch>),
     /// The whole state was replaced, as a new revision.
     Replaced,
-    /// History before this revision was discarded. The batch is absent if an earlier build wrote
-    /// the command.
-    Compact(Revision, Option<Box<Batch>>),
+    /// History before this revision was discarded. The batch has the audit record.
+    Compact(Revision, Box<Batch>),
 }
 
 /// Applies a command atomically.
@@ -58,17 +57,16 @@ pub(crate) fn apply(state: &mut State, command: &LogCommand) -> Result<AppliedCo
                 state.revision
             )))
         }
-        Task::Compact(before) => Ok(applied_command(state, Effect::Compact(*before, None))),
+        Task::Reserved => Err(Error::Rejected(
+            "the command has a reserved type".to_owned(),
+        )),
         Task::Audit(operation) => {
             let batch = record_admin_operation(state, command, operation);
             Ok(applied_command(state, Effect::Batch(batch)))
         }
         Task::AuditedCompact(before, operation) => {
             let batch = record_admin_operation(state, command, operation);
-            Ok(applied_command(
-                state,
-                Effect::Compact(*before, Some(batch)),
-            ))
+            Ok(applied_command(state, Effect::Compact(*before, batch)))
         }
         Task::RaiseClusterVersion { version, by } => {
             let mut effect = Effect::None;

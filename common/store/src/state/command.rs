@@ -95,9 +95,8 @@ pub(crate) enum Task {
     Propose(Proposal),
     /// One step of a restore, which is split into steps that fit in log entries.
     Restore(RestoreStep),
-    /// Discards history before a revision, without an audit record. Only earlier builds write this
-    /// variant.
-    Compact(Revision),
+    /// Never written. It keeps the positions of the later variants.
+    Reserved,
     /// Records an admin operation in the audit log.
     Audit(AdminOperation),
     /// Discards history before a revision and records this in the audit log.
@@ -118,7 +117,7 @@ impl Task {
         match self {
             Self::Propose(_)
             | Self::Restore(RestoreStep::Stage { .. } | RestoreStep::Install { .. })
-            | Self::Compact(_)
+            | Self::Reserved
             | Self::Audit(_)
             | Self::AuditedCompact(..)
             // Its proposer checks the members instead.

@@ -416,19 +416,10 @@ fn admin_operation_creates_audit_only_revision() {
     };
     assert_eq!((batch.revision, batch.changes.len()), (Revision(2), 0));
     assert_eq!(batch.digest, audited.state.digest());
-    assert_eq!(compacted.effect, Effect::Compact(Revision(1), Some(batch)));
+    assert_eq!(compacted.effect, Effect::Compact(Revision(1), batch));
     let record = audited.state.audit_log.records().next_back().unwrap();
     assert_eq!((record.revision, &*record.by), (Revision(2), "ann"));
     assert_eq!(record.changes[0].key.to_string(), "StoreKey 1");
     let records = audited.state.audit_log.records().map(Arc::as_ref);
     assert_eq!(audit::verify(Digest::default(), records), Ok(()));
-}
-
-#[test]
-fn legacy_compact_command_still_decodes_and_applies() {
-    let earlier: Task = crate::disk::codec::decode(&[3, 2, 70]).unwrap();
-    assert_eq!(earlier, Task::Compact(Revision(70)));
-    let after = apply(&State::default(), &task(earlier)).unwrap();
-    assert_eq!(after.effect, Effect::Compact(Revision(70), None));
-    assert_eq!(after.state, State::default());
 }
