@@ -208,7 +208,7 @@ SUITES = [
         f"{LEFT_OUT}not (binary_id(torii-kube::real) | {RENDERING_TESTS} | {END_TO_END_TESTS})'",
         inputs=f"cli/src cli/migrate cli/offline common/client common/store common/cluster global/src zone/src {STATUS} {FAULT_TESTS} {ENVOY} .config/nextest.toml "
         "cli/tests/e2e/docs* cli/tests/e2e/scale.rs chaos/tests/chaos/scenarios.rs deploy/examples "
-        "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/rollouts.md",
+        "docs/guides/*.md docs/tutorials/kuma.md docs/tutorials/quickstart.md docs/tutorials/rollouts.md",
         seconds=840,
         needs=(*FAULTS, "nftables", "curl", "openssl", "PowerDNS"),
     ),

@@ -13,7 +13,7 @@ use crate::with_mesh_gateway;
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
 const GLOBAL_TRAFFIC_PAGE: &str = "docs/guides/traffic/global-traffic.md";
 const ROUTE_TESTS_PAGE: &str = "docs/guides/operations/route-tests.md";
-const ONE_HOST_PAGE: &str = "docs/guides/one-host.md";
+const ONE_HOST_PAGE: &str = "docs/tutorials/quickstart.md";
 const LIMITS_PAGE: &str = "docs/guides/traffic/rate-limiting.md";
 const TELEMETRY_PAGE: &str = "docs/guides/observability/proxy-telemetry.md";
 const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
