@@ -9,7 +9,7 @@ use crate::traffic::table_forms::Api;
 
 const INTRODUCTION: &str = "\
 This page compares the three kinds of route that a gateway can have. A test checks each row for each kind, and for each
-[form of route table](../decisions/011-route-tables.md): plain tables, tables per host or path, and matcher trees. The forms never
+form of route table: plain tables, tables per host or path, and matcher trees. The forms never
 differ. On a TCP listener, the last two kinds stand for MeshTCPRoute and TCPRoute.
 
 The last column says what the test looks at: requests to a real Envoy, Envoy's configuration, or the errors and warnings of
