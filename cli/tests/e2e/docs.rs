@@ -14,7 +14,7 @@ use crate::DEADLINE;
 use crate::examples::runner::{ExampleRunner, find_files, repository_root};
 
 /// Pages that start their own control planes.
-pub(crate) const TUTORIALS: [&str; 1] = ["README.md"];
+pub(crate) const TUTORIALS: [&str; 2] = ["README.md", "docs/tutorials/quickstart.md"];
 
 /// Reserves the addresses 127.0.0.x until the socket is dropped, with the same lock as
 /// `torii demo`. Waits if another test process holds it.
