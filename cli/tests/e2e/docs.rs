@@ -46,6 +46,7 @@ async fn readme_tutorials_and_help_work_as_printed() {
 fn every_guide_and_tutorial_with_commands_has_a_test() {
     let root = repository_root();
     let mut tested: BTreeSet<_> = guides::PAGES.iter().chain(&TUTORIALS).copied().collect();
+    tested.extend(guides::one_host::PAGES.iter().copied());
     tested.insert(crate::kuma_programs::migration::PAGE);
     for dir in ["docs/guides", "docs/tutorials"] {
         for file in find_files(&root.join(dir), "md") {

@@ -4,5 +4,5 @@ metadata: {name: external, namespace: shop}
 spec:
   targetRefs: [{kind: HTTPRoute, name: shop}]
   external:
-    backendRef: {name: authz, port: 80}
+    backendRef: {group: torii.io, kind: Host, name: 127.0.0.1, port: 5104}
     http: {allowedResponseHeaders: [x-user]}

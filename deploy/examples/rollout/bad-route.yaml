@@ -6,7 +6,7 @@ spec:
   parentRefs: [{name: edge}]
   rules:
     - matches: [{path: {value: /shop}}]
-      backendRefs: [{name: echo, port: 80}]
+      backendRefs: [{group: torii.io, kind: Host, name: localhost, port: 3000}]
       filters:
         - type: ResponseHeaderModifier
           responseHeaderModifier: {set: [{name: x-version, value: two}]}

@@ -4,6 +4,6 @@ spec:
   baseline: 5s
   minRequests: 10
   stages:
-    - {zones: [east], replicas: 1, bake: 5s}
+    - {replicas: 1, bake: 5s}
     - {pause: true}
   requiredFor: {namespaces: [shop]}

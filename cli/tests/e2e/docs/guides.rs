@@ -3,6 +3,8 @@
 //! Most guides are written for `make demo GUIDES=1`. To save time, a test starts only the nodes and
 //! zones that its guide uses.
 
+pub(super) mod one_host;
+
 use torii_local::{LocalDeployment, LocalOptions};
 
 use crate::examples::runner::{ExampleRunner, find_files, repository_root};
@@ -17,9 +19,9 @@ const ONE_HOST_PAGE: &str = "docs/tutorials/quickstart.md";
 const LIMITS_PAGE: &str = "docs/guides/traffic/rate-limiting.md";
 const TELEMETRY_PAGE: &str = "docs/guides/observability/proxy-telemetry.md";
 const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
-const ROLLOUT_TUTORIAL: &str = "docs/tutorials/rollouts.md";
 
-/// A guide that has one of these links starts with the commands of that page and section.
+/// A guide that has one of these links starts with the commands of that page and section. The first
+/// uses deploy/examples/gateway-api.
 const SETUPS: [(&str, &str, &str); 2] = [
     (
         "setup.md#start-the-example-gateway",
@@ -38,7 +40,7 @@ macro_rules! guides {
     ($($name:ident: $page:literal, $deployment:ident;)*) => {
         /// The guides that have a test.
         pub(super) const PAGES: &[&str] =
-            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROLLOUT_TUTORIAL, ROUTE_TESTS_PAGE, ONE_HOST_PAGE, LIMITS_PAGE, TELEMETRY_PAGE, $(concat!("docs/guides/", $page)),*];
+            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROUTE_TESTS_PAGE, ONE_HOST_PAGE, LIMITS_PAGE, TELEMETRY_PAGE, $(concat!("docs/guides/", $page)),*];
 
         $(
             #[tokio::test(flavor = "multi_thread")]
@@ -54,9 +56,6 @@ guides! {
     setup: "setup.md", full_demo;
     audit_log: "observability/audit-log.md", one_zone;
     check_a_route: "observability/check-a-route.md", two_zones;
-    metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
-    traffic: "observability/traffic.md", one_zone;
-    backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
     deploy_from_git: "operations/deploy-from-git.md", one_zone;
     drain_a_zone: "operations/drain-a-zone.md", two_zones;
@@ -65,11 +64,7 @@ guides! {
     plan: "operations/plan.md", one_zone;
     proxies: "operations/proxies.md", one_zone;
     quorum_loss: "operations/quorum-loss.md", full_demo;
-    undo: "operations/undo.md", one_zone;
-    authentication: "security/authentication.md", one_zone;
-    https: "security/https.md", one_zone;
     mtls: "security/mtls.md", one_zone;
-    restrict_access: "security/restrict-access.md", one_zone;
     roles: "security/roles.md", one_zone;
     rotate_ca: "security/rotate-ca.md", full_demo;
     rotate_mesh_ca: "security/rotate-mesh-ca.md", one_zone;
@@ -81,14 +76,9 @@ guides! {
     external_services: "traffic/external-services.md", one_zone;
     failover: "traffic/failover.md", two_zones;
     health_checks: "traffic/health-checks.md", one_zone;
-    http_routing: "traffic/http-routing.md", one_zone;
-    load_balancer: "traffic/load-balancer.md", one_zone;
-    protocols: "traffic/protocols.md", one_zone;
     proxy_patch: "traffic/proxy-patch.md", one_zone;
-    responses: "traffic/responses.md", one_zone;
     reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
     timeouts_and_retries: "traffic/timeouts-and-retries.md", one_zone;
-    traffic_splitting: "traffic/traffic-splitting.md", one_zone;
     zone_egress: "traffic/zone-egress.md", one_zone;
     zone_ingress: "traffic/zone-ingress.md", two_zones;
 }
@@ -97,13 +87,6 @@ guides! {
 #[ignore = "needs Envoy, curl"]
 async fn kuma_tutorial() {
     run_guide(KUMA_TUTORIAL, two_zones(with_mesh_gateway())).await;
-}
-
-/// This tutorial uses deploy/examples/rollout.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Envoy, curl"]
-async fn rollout_tutorial() {
-    run_guide(ROLLOUT_TUTORIAL, one_zone(with_mesh_gateway())).await;
 }
 
 /// This guide runs PowerDNS with the configuration in deploy/examples/global-traffic.
@@ -135,13 +118,14 @@ async fn route_tests() {
     runner.run_page(ROUTE_TESTS_PAGE).await;
 }
 
-/// The guides of the edge policies start with deploy/examples/gateway-api, and use the files in
+/// The guides of the edge policies use the files in
 /// deploy/examples/edge-policies. What they print of those must be the same.
 #[test]
 fn guides_show_edge_policies_as_in_their_files() {
     let root = repository_root();
     let pages = PAGES
         .iter()
+        .chain(one_host::PAGES)
         .map(|page| std::fs::read_to_string(root.join(page)).unwrap());
     let pages: String = pages.collect();
     for file in find_files(&root.join("deploy/examples/edge-policies"), "yaml") {
