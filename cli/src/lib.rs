@@ -6,6 +6,10 @@
 //!
 //! The CLI has no validation rules of its own: `torii_resource` and the control planes validate
 //! resources. Data goes to standard output and everything else to standard error.
+//!
+//! # Where decisions are made
+//!
+//! - Which proxies `torii run` starts: `commands/run/gateways.rs`.
 
 mod args;
 mod argv;

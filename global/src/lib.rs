@@ -3,6 +3,15 @@
 //!
 //! This crate renders no Envoy configuration and does not depend on the zone crates. The types that
 //! it shares with them are in `torii-status-proto` and `torii-kds`.
+//!
+//! # Where decisions are made
+//!
+//! - The steps of a mesh CA's rotation, and when one starts by itself: `mesh_ca_rotation.rs` and
+//!   its `automatic.rs`.
+//! - Whether a zone may be drained: `admission/zone_drain.rs`.
+//! - Whether a node that cannot write serves zones: `zones/availability.rs`.
+//! - Whether a takeover holds a zone, and which proxies are missing (decision 056):
+//!   `zones/takeover.rs`.
 
 mod admission;
 mod adoption;

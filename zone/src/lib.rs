@@ -4,6 +4,11 @@
 //! This crate is the I/O layer that connects the others: `torii-kds` implements the KDS protocol
 //! and fencing, `torii-index` indexes resources, `torii-pipeline` builds Envoy configuration, and
 //! `torii-ads` orders xDS updates.
+//!
+//! # Where decisions are made
+//!
+//! - What proxies are served from while the store cannot write: `engine/overlay.rs`, filled by
+//!   `proxies/admission/write.rs`.
 
 mod api;
 mod cluster;

@@ -1,4 +1,10 @@
 //! Decides what `torii migrate` imports from Kuma, and compares the answers of two gateways. No I/O.
+//!
+//! # Where decisions are made
+//!
+//! - Which differences from Kuma block a migration: `comparison/harmless.yaml` and `settings.yaml`.
+//! - The next step of a migration: `progress.rs`.
+//! - Whether a Kuma zone can be taken over: `takeover`.
 
 #![expect(
     missing_debug_implementations,

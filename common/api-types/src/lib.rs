@@ -5,6 +5,10 @@
 //! Clients and servers can differ by one minor version (decision 022). A new response field needs a
 //! default, and a response enum needs a fallback for unknown values. Requests reject unknown
 //! fields, so a client must omit a new field unless the user sets it.
+//!
+//! # Where decisions are made
+//!
+//! - Whether a plan fails, in the CLI and the console: `plan/verdict.rs`.
 
 pub mod access;
 pub mod adoption;

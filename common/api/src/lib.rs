@@ -5,6 +5,13 @@
 //! authorizes, decodes, applies defaults, validates and proposes. The crate knows only the
 //! [`Mode`](torii_resource::Mode) of the control plane that serves it. Mode-specific behavior is
 //! added through [`AdmissionHooks`] and extra routes.
+//!
+//! # Where decisions are made
+//!
+//! - Who owns a resource that a pipeline applied, and what `--prune` deletes:
+//!   `resources/owner_label.rs`.
+//! - Whether a provider's user may log in, and with which name and groups: `login/claims.rs`.
+//! - Whether a join token has been used: `tokens/join.rs`.
 
 pub mod admin;
 mod api;

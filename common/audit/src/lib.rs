@@ -9,6 +9,10 @@
 //! calls [`AuditLog::record`].
 //!
 //! A response that contains a secret or a token is sent only after its event is written.
+//!
+//! # Where decisions are made
+//!
+//! - Which requests get an audit event, and which wait for it (decision 032): `layer.rs`.
 
 mod event;
 mod flood;

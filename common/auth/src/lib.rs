@@ -3,6 +3,10 @@
 //! This crate runs no servers and has no access to the store. Callers pass in the current time.
 //! Keys and tokens never appear in logs, errors or `Debug` output. Loopback connections get no
 //! special privileges.
+//!
+//! # Where decisions are made
+//!
+//! - When a token is renewed, and what its successor is: `token/renewal.rs`.
 
 pub mod duration;
 pub mod keyring;

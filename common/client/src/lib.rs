@@ -3,6 +3,11 @@
 //! [`RestClient`] handles node selection, retries, failover and response decoding. It never resends
 //! a non-idempotent request that may already have been applied. The [`context`] module reads the
 //! context file, which holds the addresses and credentials of each control plane.
+//!
+//! # Where decisions are made
+//!
+//! - Which control characters reach a terminal: `sanitize.rs`, called by `print` and `print_stderr`
+//!   in `cli/src/output`.
 
 mod api;
 mod console;

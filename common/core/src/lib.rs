@@ -6,6 +6,10 @@
 //! for the code that uses both.
 //!
 //! Pure: no I/O, clock, randomness or unordered maps.
+//!
+//! # Where decisions are made
+//!
+//! - How equal values of many routes are stored once (decision 045): `interner.rs`.
 
 pub mod audit;
 mod clock_offset;

@@ -13,6 +13,10 @@
 //! - [`driver`] runs a state machine over a tonic stream.
 //!
 //! Servers, clients and stores live in other crates.
+//!
+//! # Where decisions are made
+//!
+//! - What a resuming stream omits, and whether both ends agree (decision 043): `digest.rs`.
 
 pub mod digest;
 pub mod driver;

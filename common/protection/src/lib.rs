@@ -6,6 +6,11 @@
 //! [`budget`] decides in the same way which objects cost a shared Gateway too much.
 //!
 //! Pure: no I/O, clock or randomness.
+//!
+//! # Where decisions are made
+//!
+//! - What an object costs a shared Gateway, and whether it fits its namespace's budget: `cost.rs`
+//!   and `account.rs` in `budget`.
 
 pub mod budget;
 mod index;

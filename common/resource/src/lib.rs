@@ -4,6 +4,19 @@
 //! Pure: no I/O, clock, randomness or unordered maps. To add a kind, add a file in `kinds/` and a
 //! line in [`registry`]. The store, KDS, the API and the CLI get everything else from the kind's
 //! [`Descriptor`].
+//!
+//! # Where decisions are made
+//!
+//! - Whether a spec is valid, and the path of the field: `FieldChecker` in `validation`.
+//! - Which accepted fields have no effect, and their warnings: `IGNORED_FIELDS` in
+//!   `ignored_fields.rs`.
+//! - Which proxies and destinations a namespace's policy reaches: `targetref`, and the constants of
+//!   each kind.
+//! - What a resource may contain in an application namespace, when written and when stored:
+//!   `namespace`, and `NamespaceAccess` of each kind.
+//! - What a policy can set on one listener or route of Gateway API: `LISTENER_FIELDS` and
+//!   `ROUTE_FIELDS` of each kind, checked in `targetref/kubernetes.rs`.
+//! - Whether a Dataplane may join a mesh: `membership.rs`.
 
 pub mod admission;
 pub mod defaults;

@@ -2,6 +2,10 @@
 //! candidate is healthy. Pure: no I/O, clock or randomness.
 //!
 //! `torii-api` starts and completes rollouts, and `torii-zone` serves their candidates.
+//!
+//! # Where decisions are made
+//!
+//! - When a rollout starts, pauses, moves on or ends: `progress.rs`.
 
 mod document;
 pub mod gate;

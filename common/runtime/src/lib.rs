@@ -2,6 +2,11 @@
 //! servers and a pool for CPU-heavy work.
 //!
 //! This crate has no domain logic and depends on no other workspace crate.
+//!
+//! # Where decisions are made
+//!
+//! - How much of a node's parsing and plans a user gets: `shares.rs`.
+//! - Which time is safe after a step of the clock: `clock.rs`.
 
 pub mod backoff;
 pub mod bind;

@@ -11,6 +11,14 @@
 //! - [`kuma_differences`] finds the resources that mean something else in a Kuma zone.
 //!
 //! Pure: no I/O, clock or randomness.
+//!
+//! # Where decisions are made
+//!
+//! - Which resources behave differently in a Kuma zone, on import and on later writes:
+//!   `kuma_differences`.
+//! - Whether `--wait` succeeds, fails or keeps waiting: `change.rs`.
+//! - The state of a hostname in a zone: `hostnames.rs`.
+//! - Whether a clock is off: `clocks.rs`.
 
 mod change;
 mod clocks;

@@ -41,6 +41,11 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Where decisions are made
+//!
+//! - Whether a node can write: `disk/monitor.rs`.
+//! - Which node leads when one cannot write: `handle/leader_placement.rs`.
 
 pub mod backup;
 pub mod cluster;

@@ -1,7 +1,7 @@
 //! The diagnostics server: `/healthy`, `/ready` and `/metrics`.
 //!
 //! It is read-only, exposes no secrets, and has neither TLS nor authentication. Bind it to loopback
-//! unless the operator chooses otherwise (`ARCHITECTURE.md` lists the ports).
+//! unless the operator chooses otherwise (`docs/reference/ports.md` lists the ports).
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};

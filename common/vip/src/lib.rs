@@ -10,6 +10,10 @@
 //!
 //! Pure: no I/O, clock or randomness. The DNS server and the proxy configuration are in other
 //! crates.
+//!
+//! # Where decisions are made
+//!
+//! - Which VIPs of a Kuma zone stay after a takeover: `inherited.rs`.
 
 mod candidates;
 mod cidr;

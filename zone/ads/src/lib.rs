@@ -41,6 +41,10 @@
 //! session.handle(SessionEvent::Request(request));
 //! assert_eq!(session.progress().acknowledged, Revision(7));
 //! ```
+//!
+//! # Where decisions are made
+//!
+//! - When Envoy gets the index of a host with a table per path prefix: `session/path_tables.rs`.
 
 mod access_log_pipe;
 mod delta;

@@ -4,6 +4,10 @@
 //! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
 //! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, checks
 //! passwords and rate limits for Envoy, and drains it on shutdown or reload. The entry point is [`AgentFlags::run`].
+//!
+//! # Where decisions are made
+//!
+//! - What a proxy serves without its zone, and which rejected listener falls back: `xds_cache`.
 
 mod access_log;
 mod admin;

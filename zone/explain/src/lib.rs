@@ -12,6 +12,10 @@
 //!
 //! Pure: no I/O, clock or randomness. This crate imports no Kuma or Envoy message. Only `view` and
 //! `outbound` read the index.
+//!
+//! # Where decisions are made
+//!
+//! - Whether a plan changes the answer to a request (decision 048): `replay`.
 
 mod action;
 mod backend;

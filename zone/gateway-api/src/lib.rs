@@ -2,6 +2,10 @@
 //! rules, and every condition that does not depend on Envoy (decision 024).
 //!
 //! Pure: no I/O, clock or randomness.
+//!
+//! # Where decisions are made
+//!
+//! - Which Services fail over to which zones, and what a zone offers: `failover.rs`.
 
 mod backend;
 mod backend_tls;

@@ -6,6 +6,11 @@
 //! builtin gateway. This crate does not depend on Envoy's API.
 //!
 //! Pure: no I/O, clock or randomness.
+//!
+//! # Where decisions are made
+//!
+//! - Which references of a policy match nothing, and what the policy changes: `unmatched.rs` and
+//!   `policy_usage.rs` in `index`.
 
 mod access;
 mod catalog;

@@ -13,6 +13,10 @@
 //! it is not a stable API.
 //!
 //! Pure: no I/O, clock or randomness.
+//!
+//! # Where decisions are made
+//!
+//! - Which header names are aliases of each other (decision 052): `edge/header_alias.rs`.
 
 mod access;
 mod balancing;

@@ -4,6 +4,12 @@
 //! The controllers use the control plane's public REST API like any other client, and the
 //! `kube` crate's client and runtime for the API server. Desired states are computed by pure
 //! functions.
+//!
+//! # Where decisions are made
+//!
+//! - Which namespaces `torii-kube` reads: `WatchScope` in `cluster/scope.rs`.
+//! - What `torii-kube` writes to a control plane, and when: `writer`.
+//! - Which proxy the service account token of a pod stands for: `pods/token_exchange.rs`.
 
 mod ca_publisher;
 mod cluster;

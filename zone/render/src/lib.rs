@@ -8,6 +8,11 @@
 //!
 //! ADS sessions, update ordering and warming are handled elsewhere. A proxy's [`XdsSnapshot`] only
 //! records the dependencies between its resources, by name.
+//!
+//! # Where decisions are made
+//!
+//! - When a host gets a table per path prefix (decision 044): `scoped_routes/paths.rs`.
+//! - Which HTTP filters a gateway has, and their order: `FILTERS` in `filters.rs`.
 
 pub mod cluster;
 mod dp_features;

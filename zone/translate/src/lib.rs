@@ -12,6 +12,16 @@
 //! Pure: no I/O, clock, randomness or unordered maps. This crate imports no Envoy message.
 //!
 //! [`ir::Gateway`]: torii_ir::Gateway
+//!
+//! # Where decisions are made
+//!
+//! - The precedence of a rule's own value, a targetRef policy, an older policy and the default:
+//!   `policy/NAME.rs`.
+//! - The order, caching and warnings of routes, for all route APIs: `routing`.
+//! - What the edge policies of a request mean together, and when a route answers 500:
+//!   `edge/combine.rs`.
+//! - Which ambiguous paths and headers a host refuses or removes (decision 052): `edge/guard.rs`.
+//! - What a health endpoint requires (decision 046): `edge/health.rs`.
 
 mod diagnostics;
 mod edge;
