@@ -12,6 +12,8 @@ import sys
 import tempfile
 import threading
 import time
+import uuid
+from pathlib import Path
 from xml.etree import ElementTree
 
 from .host import ROOT, missing_prerequisites
@@ -126,8 +128,11 @@ class Steps:
 
 @contextlib.contextmanager
 def process_group(command, **options):
-    """Starts a shell command. If it is still running at the end of the block, stops it with all its processes."""
-    process = subprocess.Popen(command, shell=True, stdin=subprocess.DEVNULL, start_new_session=True, **options)
+    """Starts a shell command. Unless it has succeeded at the end of the block, stops it with all its processes."""
+    # Descendants inherit this variable even if they leave the process group.
+    marker = f"CI_STEP_{uuid.uuid4().hex}"
+    environment = {**os.environ, marker: "1"}
+    process = subprocess.Popen(command, shell=True, stdin=subprocess.DEVNULL, start_new_session=True, env=environment, **options)
     try:
         yield process
     finally:
@@ -142,6 +147,24 @@ def process_group(command, **options):
                     os.killpg(process.pid, 0)
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+        if process.returncode != 0:
+            signal_marked(marker, signal.SIGTERM)
+            deadline = time.monotonic() + CLEANUP_SECONDS
+            while signal_marked(marker, 0) and time.monotonic() < deadline:
+                time.sleep(POLL_SECONDS)
+            signal_marked(marker, signal.SIGKILL)
+
+
+def signal_marked(marker, signal_number):
+    """Signals the processes that have the environment variable `marker`, and returns whether there were any."""
+    found = False
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        # The process may have exited, or belong to another user.
+        with contextlib.suppress(OSError):
+            if f"{marker}=1".encode() in Path("/proc", pid, "environ").read_bytes().split(b"\0"):
+                os.kill(int(pid), signal_number)
+                found = True
+    return found
 
 
 def minutes(seconds):

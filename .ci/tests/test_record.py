@@ -114,6 +114,13 @@ class Repository(unittest.TestCase):
         self.assertEqual((code, list(self.checkout.passes())), (1, ["b"]))
         self.assertIn("FAILED   make test-a: stopped after 0.2 s", output)
 
+    def test_failed_suite_stops_only_its_detached_processes(self):
+        detached = "trap '' TERM; setsid flock lock sh -c 'touch started; sleep 60' >/dev/null 2>&1 &"
+        with mock.patch("lib.steps.CLEANUP_SECONDS", 0.2), process_group("exec sleep 600") as other_step:
+            code, _ = self.run_recipes(f"test-a:; {detached} until [ -e started ]; do sleep 0.05; done; false\ntest-b:; true")
+            self.assertEqual((code, other_step.poll()), (1, None))
+        self.assertEqual(subprocess.call(["flock", "--timeout", "10", "lock", "true"]), 0)
+
     def test_step_fails_when_run_has_no_time_left(self):
         steps = Steps(limit_seconds=0.2)
         with mock.patch("lib.steps.CLEANUP_SECONDS", 0.2):
