@@ -269,7 +269,7 @@ impl RouteBackends<'_, '_> {
             .iter()
             .map(|parent| parent.gateway.namespace.clone());
         let owners: BTreeSet<_> =
-            namespace.map_or_else(|| of_gateways.collect(), |own| [own].into());
+            namespace.map_or_else(|| of_gateways.collect(), |namespace| [namespace].into());
         for namespace in owners {
             let name = NamespacedName {
                 namespace,

@@ -55,7 +55,7 @@ impl ResolvedFailover {
     pub fn targets_in(&self, scope: &FailoverScope) -> Option<ZoneList> {
         let zones = match scope {
             FailoverScope::Gateway => self.targets.clone(),
-            FailoverScope::Route(own) => own.within(&self.targets),
+            FailoverScope::Route(zones) => zones.within(&self.targets),
             FailoverScope::Excluded => ZoneList::NONE,
         };
         (zones != ZoneList::NONE).then_some(zones)
@@ -228,7 +228,7 @@ impl FailoverTable {
 
     /// Returns the ports of a Gateway in `zones`, the preferred one first.
     pub(crate) fn ports_in(&self, gateway: &NamespacedName, zones: &ZoneList) -> Vec<&RemotePort> {
-        let mesh = self.gateways.get(gateway).map(|own| &own.mesh);
+        let mesh = self.gateways.get(gateway).map(|failover| &failover.mesh);
         let ports = self.ports.values().map(Arc::as_ref).filter(|port| {
             port.gateway == *gateway && Some(&port.mesh) == mesh && zones.contains(&port.zone)
         });
@@ -305,7 +305,7 @@ pub(crate) fn obstacle(
         Some("is not used by a global route")
     } else if used.usage == BackendUse::Udp {
         Some("is used by a UDPRoute")
-    } else if service.is_some_and(|own| own.spec.external_name.is_some()) {
+    } else if service.is_some_and(|service| service.spec.external_name.is_some()) {
         Some("is outside the zones")
     } else if policies.of_service(&used.service).next().is_some() {
         Some("has a BackendTLSPolicy")
@@ -323,8 +323,9 @@ impl EdgePolicyTable {
         levels: [PolicyLevel; 2],
     ) -> Vec<AttachedPolicy> {
         let all = self.levels(object, section, levels);
-        let own = all.filter(|(policy, _)| policy.resolved.kind == GlobalTraffic::KIND);
-        let attached = own.map(|(policy, level)| AttachedPolicy {
+        let traffic_policies =
+            all.filter(|(policy, _)| policy.resolved.kind == GlobalTraffic::KIND);
+        let attached = traffic_policies.map(|(policy, level)| AttachedPolicy {
             policy: policy.resolved.clone(),
             level,
             backend: None,
@@ -351,8 +352,8 @@ impl RouteBackends<'_, '_> {
         if let Some(policy) = GlobalTraffic::of_rule(&attached) {
             // An invalid policy may be meant to keep requests in their zone.
             let zone = &self.reader.objects.failover.zone;
-            let zones =
-                GlobalTraffic::of(policy).map_or(ZoneList::NONE, |own| own.zones_from(zone));
+            let zones = GlobalTraffic::of(policy)
+                .map_or(ZoneList::NONE, |traffic| traffic.zones_from(zone));
             if zones != ZoneList::Any {
                 self.scope = FailoverScope::Route(Arc::new(zones));
             }

@@ -222,8 +222,8 @@ impl ResolvedRoute {
         &'a self,
         listener: &'a Arc<str>,
     ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)> {
-        let own = self.hostnames.iter();
-        own.filter_map(move |own| Some((intersection(listener, own)?, own)))
+        let hostnames = self.hostnames.iter();
+        hostnames.filter_map(move |hostname| Some((intersection(listener, hostname)?, hostname)))
     }
 }
 

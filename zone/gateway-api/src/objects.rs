@@ -265,7 +265,8 @@ impl ApiObjects {
         let mut change = ObjectChange::default();
         match key.kind.as_str() {
             "GatewayClass" => {
-                let setting = resource.and_then(|own| own.label(api::label::ALLOW_EXTERNAL_NAME));
+                let setting =
+                    resource.and_then(|class| class.label(api::label::ALLOW_EXTERNAL_NAME));
                 change.put::<api::GatewayClass, _>(&mut self.classes, key, resource, |spec| {
                     ConfiguredClass {
                         is_own: spec.controller_name == api::CONTROLLER,
@@ -428,10 +429,14 @@ impl ApiObjects {
             .into_iter()
             .zip([false, true])
         {
-            let secret = certificate.and_then(|own| {
-                let spec = own.spec.as_ref().ok().filter(|spec| spec.mesh.is_none())?;
+            let secret = certificate.and_then(|certificate| {
+                let spec = certificate
+                    .spec
+                    .as_ref()
+                    .ok()
+                    .filter(|spec| spec.mesh.is_none())?;
                 Some(NamespacedName::new(
-                    &own.meta.name.namespace,
+                    &certificate.meta.name.namespace,
                     &spec.secret_name,
                 ))
             });

@@ -331,7 +331,13 @@ impl GatewayResolver {
         let status = self.policies.get(key).map(|policy| {
             let conditions = self.policies.conditions(policy, |service, port| {
                 let service = self.objects.services.find(service, false);
-                service.is_none_or(|found| found.spec.ports.iter().any(|own| own.name == port))
+                service.is_none_or(|found| {
+                    found
+                        .spec
+                        .ports
+                        .iter()
+                        .any(|declared| declared.name == port)
+                })
             });
             let users = policy
                 .targets

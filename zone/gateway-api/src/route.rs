@@ -221,7 +221,7 @@ fn select<'a>(
     listeners.retain(|listener| {
         hostnames
             .iter()
-            .any(|own| intersection(&listener.hostname, own).is_some())
+            .any(|hostname| intersection(&listener.hostname, hostname).is_some())
     });
     if listeners.is_empty() {
         return fail(

@@ -89,12 +89,12 @@ impl<'a> ObjectReader<'a> {
             .get(secret)
             .filter_map(|key| objects.certificates.get(key));
         let mut found: Vec<_> = all
-            .filter(|own| from_global || !own.meta.is_global)
+            .filter(|certificate| from_global || !certificate.meta.is_global)
             .collect();
         for certificate in &found {
             self.depend_on("ACMEStatus", &certificate.meta.name);
         }
-        found.sort_by_cached_key(|own| own.meta.precedence());
+        found.sort_by_cached_key(|certificate| certificate.meta.precedence());
         found
     }
 

@@ -430,9 +430,9 @@ fn method_headers(spec: &spec::AuthenticationMethod) -> Vec<String> {
 }
 
 fn claim_headers(claims: &[spec::ClaimHeader]) -> Vec<ir::ClaimHeader> {
-    let headers = claims.iter().map(|own| ir::ClaimHeader {
-        claim: own.claim.clone(),
-        header: own.header.to_ascii_lowercase(),
+    let headers = claims.iter().map(|mapping| ir::ClaimHeader {
+        claim: mapping.claim.clone(),
+        header: mapping.header.to_ascii_lowercase(),
     });
     headers.collect()
 }

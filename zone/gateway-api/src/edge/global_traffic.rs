@@ -51,10 +51,11 @@ impl GlobalTraffic {
     pub fn of_gateway<'a>(
         attached: impl IntoIterator<Item = &'a AttachedPolicy>,
     ) -> Option<&'a Arc<Self>> {
-        let own = attached
+        let on_gateway = attached
             .into_iter()
-            .filter(|own| own.level == PolicyLevel::Gateway);
-        let valid = own.filter_map(|own| Some((&own.policy.precedence, Self::of(own)?)));
+            .filter(|attached| attached.level == PolicyLevel::Gateway);
+        let valid = on_gateway
+            .filter_map(|attached| Some((&attached.policy.precedence, Self::of(attached)?)));
         let oldest = valid.min_by_key(|(precedence, _)| *precedence);
         oldest.map(|(_, policy)| policy)
     }
@@ -64,10 +65,10 @@ impl GlobalTraffic {
     pub fn of_rule<'a>(
         attached: impl IntoIterator<Item = &'a AttachedPolicy>,
     ) -> Option<&'a AttachedPolicy> {
-        let own = attached
-            .into_iter()
-            .filter(|own| own.policy.kind == Self::KIND && own.level.owner() == PolicyLevel::Route);
-        own.min_by_key(|own| (Reverse(own.level), &own.policy.precedence))
+        let on_route = attached.into_iter().filter(|attached| {
+            attached.policy.kind == Self::KIND && attached.level.owner() == PolicyLevel::Route
+        });
+        on_route.min_by_key(|attached| (Reverse(attached.level), &attached.policy.precedence))
     }
 
     /// Returns the content of a valid GlobalTrafficPolicy.
@@ -81,6 +82,6 @@ impl GlobalTraffic {
     /// Returns where this policy lets the requests of the zone `from` go. The list may have that zone.
     pub fn zones_from(&self, from: &str) -> ZoneList {
         let failover = self.failover.as_ref();
-        failover.map_or(ZoneList::NONE, |own| own.zones_from(from).clone())
+        failover.map_or(ZoneList::NONE, |failover| failover.zones_from(from).clone())
     }
 }

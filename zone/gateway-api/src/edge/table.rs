@@ -54,10 +54,12 @@ impl CheckedEdgePolicy {
     /// Returns the conditions for one ancestor. `failure` is a fault of the targets that lead to it.
     pub(crate) fn conditions(&self, failure: Option<&ApiFailure>) -> Vec<ApiCondition> {
         let accepted = match (&self.failure, failure) {
-            (Some(own), _) if !own.is_pending() && edge::is_restriction(self.resolved.kind) => {
+            (Some(invalid), _)
+                if !invalid.is_pending() && edge::is_restriction(self.resolved.kind) =>
+            {
                 ApiCondition {
-                    message: format!("{}; the routes of the policy answer 500", own.message),
-                    ..own.condition(ACCEPTED)
+                    message: format!("{}; the routes of the policy answer 500", invalid.message),
+                    ..invalid.condition(ACCEPTED)
                 }
             }
             (_, Some(why)) | (Some(why), None) => why.condition(ACCEPTED),
@@ -177,10 +179,10 @@ impl EdgePolicyTable {
             .get(object)
             .filter_map(|key| self.by_key.get(key));
         policies.flat_map(move |policy| {
-            let own = policy
+            let targets = policy
                 .allowed_targets()
                 .filter(move |target| policy.stored_key(target) == *object);
-            own.map(move |target| (policy, target))
+            targets.map(move |target| (policy, target))
         })
     }
 
@@ -215,7 +217,8 @@ impl EdgePolicyTable {
         backends: &mut RouteBackends<'_, '_>,
     ) -> Vec<AttachedPolicy> {
         let all = self.levels(object, section, levels);
-        let attached = all.map(|(own, level)| backends.attach(&own.resolved, &own.meta, level));
+        let attached =
+            all.map(|(policy, level)| backends.attach(&policy.resolved, &policy.meta, level));
         attached.collect()
     }
 
@@ -242,21 +245,21 @@ impl EdgePolicyTable {
         policy: &CheckedEdgePolicy,
         target: &EdgeTarget,
     ) -> Option<ApiFailure> {
-        let (own, key) = (&policy.resolved, policy.stored_key(target));
+        let (resolved, key) = (&policy.resolved, policy.stored_key(target));
         let rivals = self.targeting(&key).filter(|(other, other_target)| {
             let [mine, theirs] = [target, other_target]
                 .map(|each| (&each.reference.section_name, &each.reference.tags));
-            other.resolved.kind == own.kind
+            other.resolved.kind == resolved.kind
                 && mine == theirs
                 && other.meta.is_global == policy.meta.is_global
                 && other.is_applied()
         });
         let (winner, _) = rivals.min_by_key(|(other, _)| &other.resolved.precedence)?;
-        (!own.adds_up() && winner.meta.key != policy.meta.key).then(|| {
+        (!resolved.adds_up() && winner.meta.key != policy.meta.key).then(|| {
             let message = format!(
                 "{}: the older {} {} has the same target: merge the two, or delete one",
                 target.field(),
-                own.kind,
+                resolved.kind,
                 winner.meta.name
             );
             ApiFailure::new("Conflicted", message)
@@ -304,7 +307,7 @@ impl RouteBackends<'_, '_> {
         level: PolicyLevel,
     ) -> AttachedPolicy {
         let backend = policy.service().map(|(reference, usage)| {
-            let mut own = RouteBackends {
+            let mut backends = RouteBackends {
                 scope: self.policy_scope(),
                 remote: BTreeSet::new(),
                 reader: self.reader,
@@ -323,8 +326,8 @@ impl RouteBackends<'_, '_> {
             } else {
                 "spec.external.backendRef".to_owned()
             };
-            let target = own.resolve(reference, &field);
-            let RouteBackends { used, failures, .. } = own;
+            let target = backends.resolve(reference, &field);
+            let RouteBackends { used, failures, .. } = backends;
             self.used.extend(used);
             let cause = failures
                 .first()

@@ -367,8 +367,8 @@ fn service_failure<'a>(
     policy: &CheckedEdgePolicy,
     attached: impl Iterator<Item = &'a AttachedPolicy>,
 ) -> Option<ApiFailure> {
-    let mut own = attached.filter(|each| each.policy.source == policy.resolved.source);
-    let cause = own.find_map(|each| each.backend.as_ref()?.as_ref().err())?;
+    let mut uses = attached.filter(|each| each.policy.source == policy.resolved.source);
+    let cause = uses.find_map(|each| each.backend.as_ref()?.as_ref().err())?;
     Some(ApiFailure::new(
         "Invalid",
         format!("{cause}; the routes of the policy answer 500"),

@@ -41,7 +41,7 @@ impl GatewayResolver {
         let table = &mut self.objects.failover;
         let ports = table.ports.values();
         for port in
-            ports.filter(|own| zones.contains(&own.zone) != table.drained.contains(&own.zone))
+            ports.filter(|port| zones.contains(&port.zone) != table.drained.contains(&port.zone))
         {
             let services = port.services.keys().map(|(name, _)| name.clone());
             self.dirty_services.extend(services);
@@ -81,11 +81,12 @@ impl GatewayResolver {
     ) -> Result<(), String> {
         let table = &mut self.objects.failover;
         // The global control plane sets the zone from the stream on which it got the resource.
-        let remote = resource.filter(|own| own.label(label::ORIGIN) == Some(ORIGIN_GLOBAL));
-        let remote = remote.and_then(|own| Some((own, own.label(label::ZONE)?)));
+        let remote =
+            resource.filter(|resource| resource.label(label::ORIGIN) == Some(ORIGIN_GLOBAL));
+        let remote = remote.and_then(|resource| Some((resource, resource.label(label::ZONE)?)));
         let remote = remote.filter(|(_, zone)| **zone != *table.zone);
-        let decoded = remote.map(|(own, zone)| {
-            let spec = FailoverPort::decode(&own.spec).map_err(|error| error.to_string())?;
+        let decoded = remote.map(|(resource, zone)| {
+            let spec = FailoverPort::decode(&resource.spec).map_err(|error| error.to_string())?;
             Ok::<_, String>(RemotePort::new(spec, zone, &key.mesh).map(Arc::new))
         });
         let decoded = decoded.unwrap_or(Ok(None));
@@ -96,14 +97,14 @@ impl GatewayResolver {
         table
             .ports
             .extend(new.clone().map(|new| (key.clone(), new)));
-        for (own, other) in [(&old, &new), (&new, &old)] {
-            let Some(own) = own else { continue };
+        for (port, other) in [(&old, &new), (&new, &old)] {
+            let Some(port) = port else { continue };
             let other = other.as_ref();
             let other =
-                other.filter(|other| (&other.gateway, &other.zone) == (&own.gateway, &own.zone));
+                other.filter(|other| (&other.gateway, &other.zone) == (&port.gateway, &port.zone));
             let has_moved = other
-                .is_none_or(|other| (&other.addresses, other.port) != (&own.addresses, own.port));
-            for (port, offer) in &own.services {
+                .is_none_or(|other| (&other.addresses, other.port) != (&port.addresses, port.port));
+            for (port, offer) in &port.services {
                 let counterpart = other.and_then(|other| other.services.get(port));
                 if counterpart.is_none() {
                     self.route_inputs
@@ -113,9 +114,9 @@ impl GatewayResolver {
                     self.dirty_services.insert(port.0.clone());
                 }
             }
-            let failover = table.gateways.get(&own.gateway);
+            let failover = table.gateways.get(&port.gateway);
             self.dirty_statuses
-                .extend(failover.map(|own| own.source.resource.key()));
+                .extend(failover.map(|failover| failover.source.resource.key()));
         }
         decoded.map(drop)
     }
@@ -155,7 +156,7 @@ impl GatewayResolver {
         let changed = self.dirty_outputs.iter();
         let changed = changed.filter_map(|name| gateways.get(name));
         self.dirty_statuses
-            .extend(changed.map(|own| own.source.resource.key()));
+            .extend(changed.map(|failover| failover.source.resource.key()));
     }
 
     fn resolve_failover(&self, name: &NamespacedName) -> Option<ResolvedFailover> {
@@ -171,7 +172,11 @@ impl GatewayResolver {
         let conflict =
             user.map(|(owner, index)| format!("spec.listeners[{index}] of a {}", owner.key.kind));
         let others = |zones: &[String]| -> Vec<String> {
-            zones.iter().filter(|own| *own != zone).cloned().collect()
+            zones
+                .iter()
+                .filter(|target| *target != zone)
+                .cloned()
+                .collect()
         };
         let accepted = spec.zones.iter().filter(|entry| {
             conflict.is_none() && entry.to.as_ref().is_some_and(|to| to.contains(zone))
@@ -203,7 +208,8 @@ impl GatewayResolver {
         status: &mut ObjectStatus,
     ) {
         let content = &policy.resolved.content;
-        if !matches!(content, Ok(PolicyContent::GlobalTraffic(own)) if own.failover.is_some()) {
+        if !matches!(content, Ok(PolicyContent::GlobalTraffic(traffic)) if traffic.failover.is_some())
+        {
             return;
         }
         for parent in &mut status.parents {
@@ -232,13 +238,14 @@ impl GatewayResolver {
             return vec![ApiFailure::new(UNSUPPORTED_BACKEND, message)];
         }
         let failover = table.gateways.get(name);
-        let own = failover.filter(|own| own.source.resource == policy.resolved.source.resource);
-        if let Some(own) = own {
+        let configured =
+            failover.filter(|failover| failover.source.resource == policy.resolved.source.resource);
+        if let Some(configured) = configured {
             let faults = [
-                port_in_use(own),
-                self.unusable_addresses(name, own),
-                self.unknown_zones(name, own),
-                self.unsupported_backends(name, own),
+                port_in_use(configured),
+                self.unusable_addresses(name, configured),
+                self.unknown_zones(name, configured),
+                self.unsupported_backends(name, configured),
             ];
             return faults.into_iter().flatten().collect();
         }
@@ -246,7 +253,7 @@ impl GatewayResolver {
             && policy
                 .targets
                 .iter()
-                .any(|own| own.reference.kind == "Gateway");
+                .any(|target| target.reference.kind == "Gateway");
         let message = "spec.failover: applies only to a Gateway of the global control plane: write the Gateway and the policy there, with the class torii-global";
         Vec::from_iter(is_local.then(|| ApiFailure::new("NotGlobal", message)))
     }
@@ -269,9 +276,13 @@ impl GatewayResolver {
         (!found.is_empty()).then(|| ApiFailure::new("UnusableAddress", message))
     }
 
-    fn unknown_zones(&self, name: &NamespacedName, own: &ResolvedFailover) -> Option<ApiFailure> {
-        let ports = self.objects.failover.ports_in(name, &own.targets);
-        let missing: Vec<&str> = match &own.targets {
+    fn unknown_zones(
+        &self,
+        name: &NamespacedName,
+        failover: &ResolvedFailover,
+    ) -> Option<ApiFailure> {
+        let ports = self.objects.failover.ports_in(name, &failover.targets);
+        let missing: Vec<&str> = match &failover.targets {
             ZoneList::Any => {
                 let message = "spec.failover.zones: no other zone offers the Gateway yet, so nothing fails over: add one with `torii generate join-token zone NAME`, or check that the other zones run this version of Torii and serve the Gateway";
                 return ports
@@ -297,10 +308,10 @@ impl GatewayResolver {
     fn unsupported_backends(
         &self,
         name: &NamespacedName,
-        own: &ResolvedFailover,
+        failover: &ResolvedFailover,
     ) -> Option<ApiFailure> {
         let backends = self.backends.get(name)?;
-        let routed = backends.services.keys().filter(|_| own.sends());
+        let routed = backends.services.keys().filter(|_| failover.sends());
         let routed = routed.filter(|used| used.scope != FailoverScope::Excluded);
         let services = routed.filter_map(|used| {
             let why = obstacle(used, &self.objects, &self.policies)?;
@@ -308,7 +319,7 @@ impl GatewayResolver {
         });
         // The mesh reaches other zones too, but does not always keep to a list of them.
         let in_mesh = backends.mesh_services.keys();
-        let in_mesh = in_mesh.filter(|_| own.targets != ZoneList::Any);
+        let in_mesh = in_mesh.filter(|_| failover.targets != ZoneList::Any);
         let in_mesh = in_mesh.map(|(service, _)| format!("{service} is reached through the mesh"));
         let all: BTreeSet<_> = services.chain(in_mesh).collect();
         let more = (all.len() > MAX_NAMED_BACKENDS).then(|| "and more".to_owned());

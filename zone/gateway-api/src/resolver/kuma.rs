@@ -129,11 +129,11 @@ impl GatewayResolver {
                     .get(&(key.mesh.clone(), policy.meta.key.clone()))
                     .cloned(),
             };
-            let own = by_mesh.entry(key.mesh.as_str().into()).or_default();
+            let of_mesh = by_mesh.entry(key.mesh.as_str().into()).or_default();
             if let Some(Ok(BackendTarget::Mesh(service, _))) = &attached.backend {
-                own.services.insert(service.clone());
+                of_mesh.services.insert(service.clone());
             }
-            let all = own.by_target.entry(key.clone()).or_default();
+            let all = of_mesh.by_target.entry(key.clone()).or_default();
             *all = all
                 .iter()
                 .cloned()
@@ -184,9 +184,9 @@ fn find_service(
     mesh: &str,
     lookup: MeshServiceLookup<'_>,
 ) -> Result<BackendTarget, Arc<str>> {
-    let own = &policy.meta.name.namespace;
+    let policy_namespace = &policy.meta.name.namespace;
     let name = NamespacedName::new(
-        reference.namespace.as_deref().unwrap_or(own),
+        reference.namespace.as_deref().unwrap_or(policy_namespace),
         &reference.name,
     );
     let kind = reference.kind.as_deref().unwrap_or("Service");
@@ -204,8 +204,10 @@ fn find_service(
     let fail = |cause: String| Arc::from(format!("spec.external.backendRef: {cause}"));
     let (backend, namespace) =
         parsed.ok_or_else(|| fail(crate::backend::unsupported_kind(kind).message))?;
-    if policy.is_tenant && namespace.as_ref() != Some(own) {
-        return Err(fail(format!("must be a service of namespace {own}")));
+    if policy.is_tenant && namespace.as_ref() != Some(policy_namespace) {
+        return Err(fail(format!(
+            "must be a service of namespace {policy_namespace}"
+        )));
     }
     let found = lookup(mesh, &backend).ok_or_else(|| {
         fail(format!(

@@ -135,7 +135,7 @@ impl GatewayResolver {
                 gateways.insert(attachment.parent.gateway.clone());
             }
         }
-        let has_mode = |is_passthrough| passes_through.values().any(|own| *own == is_passthrough);
+        let has_mode = |is_passthrough| passes_through.values().any(|mode| *mode == is_passthrough);
         let parents: Vec<_> = attachments
             .iter()
             .map(|attachment| attachment.parent)
@@ -232,11 +232,11 @@ impl GatewayResolver {
             self.dirty_outputs.insert(gateway.clone());
             self.count_backends(gateway, &attached.backends, is_added);
             let policies = attached.route.rules.iter().flat_map(|rule| &rule.policies);
-            for own in policies.filter(|own| {
-                own.level == PolicyLevel::Filter
-                    && own.policy.source.resource != attached.route.resource
+            for filter in policies.filter(|filter| {
+                filter.level == PolicyLevel::Filter
+                    && filter.policy.source.resource != attached.route.resource
             }) {
-                let user = (own.policy.source.resource.key(), gateway.clone());
+                let user = (filter.policy.source.resource.key(), gateway.clone());
                 self.dirty_statuses.insert(user.0.clone());
                 match step(self.filter_users.get(&user).copied().unwrap_or_default()) {
                     0 => self.filter_users.remove(&user),

@@ -299,7 +299,7 @@ fn listener_on_probe_port_is_refused_unless_it_is_udp() {
         (&*accepted.reason, refused.attached_routes),
         ("PortUnavailable", 1)
     );
-    let served = zone.edge().listeners.iter().map(|own| &*own.name);
+    let served = zone.edge().listeners.iter().map(|listener| &*listener.name);
     assert_eq!(Vec::from_iter(served), ["b"]);
 }
 

@@ -28,7 +28,7 @@ fn zone() -> Zone {
 fn names(attached: &[AttachedPolicy]) -> Vec<&str> {
     attached
         .iter()
-        .map(|own| &*own.policy.source.resource.name)
+        .map(|attached| &*attached.policy.source.resource.name)
         .collect()
 }
 
@@ -221,7 +221,7 @@ fn authorization_service_of_another_namespace_needs_grant() {
         );
     let usable = |zone: &Zone| {
         let attached = zone.route().rules[0].policies.iter();
-        Vec::from_iter(attached.map(|own| own.backend.as_ref().unwrap().is_ok()))
+        Vec::from_iter(attached.map(|attached| attached.backend.as_ref().unwrap().is_ok()))
     };
     assert_eq!(usable(&zone), [false, false]);
     assert_eq!(
