@@ -158,11 +158,11 @@ impl ServiceCatalog {
         route: &ResourceIdentity,
         zone: &str,
     ) -> bool {
-        let [own, other] = [self, other].map(|catalog| {
+        let [ports, other] = [self, other].map(|catalog| {
             let ports = catalog.matching(&backend.target, route, zone).into_iter();
             ports.map(|port| (catalog.ports_of(&port.key), catalog.get(&port.service)))
         });
-        own.eq(other)
+        ports.eq(other)
     }
 
     /// Returns whether a reference to a Kubernetes Service selects a port of a MeshService.

@@ -9,13 +9,16 @@ impl IngressView {
     /// Adds the services and subsets that only `candidate` has.
     pub fn add_destinations(&mut self, candidate: &Self) {
         for mesh in &mut self.meshes {
-            let other = candidate.meshes.iter().find(|own| own.name == mesh.name);
+            let other = candidate
+                .meshes
+                .iter()
+                .find(|other| other.name == mesh.name);
             let Some(other) = other.filter(|other| !Arc::ptr_eq(other, mesh)) else {
                 continue;
             };
             let services = &mut Arc::make_mut(mesh).services;
             for added in &other.services {
-                match services.binary_search_by(|own| own.name.cmp(&added.name)) {
+                match services.binary_search_by(|service| service.name.cmp(&added.name)) {
                     Ok(index) => services[index].subsets.extend(added.subsets.clone()),
                     Err(index) => services.insert(index, added.clone()),
                 }
@@ -32,7 +35,7 @@ impl EgressView {
             let name = &other.sidecar.mesh.name;
             match self
                 .meshes
-                .binary_search_by(|own| own.sidecar.mesh.name.cmp(name))
+                .binary_search_by(|mesh| mesh.sidecar.mesh.name.cmp(name))
             {
                 Ok(index) => self.meshes[index].add_destinations(other),
                 Err(index) => self.meshes.insert(index, other),
@@ -43,29 +46,35 @@ impl EgressView {
 
 impl EgressMesh {
     fn add_destinations(&mut self, candidate: Self) {
-        let (Some(own), Some(other)) = (&mut self.sidecar.outbound, candidate.sidecar.outbound)
+        let (Some(outbound), Some(other)) =
+            (&mut self.sidecar.outbound, candidate.sidecar.outbound)
         else {
             return;
         };
-        let (own, mut other) = (&mut own.upstreams, other.upstreams);
+        let (upstreams, mut other) = (&mut outbound.upstreams, other.upstreams);
         for added in candidate.services {
             match self
                 .services
-                .binary_search_by(|own| own.name.cmp(&added.name))
+                .binary_search_by(|service| service.name.cmp(&added.name))
             {
                 Ok(index) => self.services[index].subsets.extend(added.subsets),
                 Err(index) => {
                     let name = &added.name;
-                    own.externals.extend(other.externals.remove_entry(name));
-                    own.backends.extend(other.backends.remove_with_key(name));
-                    own.remote_services
+                    upstreams
+                        .externals
+                        .extend(other.externals.remove_entry(name));
+                    upstreams
+                        .backends
+                        .extend(other.backends.remove_with_key(name));
+                    upstreams
+                        .remote_services
                         .extend(other.remote_services.remove_with_key(name));
                     self.services.insert(index, added);
                 }
             }
         }
         for (name, secret) in other.secrets {
-            own.secrets.entry(name).or_insert(secret);
+            upstreams.secrets.entry(name).or_insert(secret);
         }
     }
 }

@@ -26,7 +26,7 @@ impl Index {
             return None;
         }
         let tag_sets = client.tag_sets();
-        let own = tag_sets
+        let client_namespace = tag_sets
             .iter()
             .find_map(|tags| tags.get(label::NAMESPACE))?;
         let service = |name: &str, namespace: &str| {
@@ -50,8 +50,10 @@ impl Index {
             .take_while(|label| *label != "svc")
             .collect();
         match labels[..] {
-            [name] => service(name, own),
-            [first, second] => pod(first, second, own).or_else(|| service(first, second)),
+            [name] => service(name, client_namespace),
+            [first, second] => {
+                pod(first, second, client_namespace).or_else(|| service(first, second))
+            }
             [name, service, namespace] => pod(name, service, namespace),
             _ => None,
         }
@@ -220,7 +222,7 @@ fn mesh_service_port<'a>(name: &str, port: u16, tables: &'a Tables) -> Option<&'
     }
     let key = ResourceKey::new(MeshService::DESCRIPTOR.name, &tables.mesh, name);
     let mut ports = tables.catalog.ports_of(&key).iter();
-    Some(&ports.find(|own| own.port == u32::from(port))?.service)
+    Some(&ports.find(|entry| entry.port == u32::from(port))?.service)
 }
 
 /// Returns whether the mesh, rather than kube-proxy, routes the port of a Kubernetes Service.

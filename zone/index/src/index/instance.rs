@@ -75,10 +75,10 @@ impl Index {
         let gateway = &view.group.api.as_ref()?.gateway;
         let uses = || {
             let all = gateway.uses_of(&first);
-            all.filter_map(|(used, own)| (used.usage != BackendUse::Udp).then_some(own))
+            all.filter_map(|(used, backend)| (used.usage != BackendUse::Udp).then_some(backend))
         };
         let resolved = uses().next()?;
-        let zones = uses().flat_map(|own| &own.failover);
+        let zones = uses().flat_map(|backend| &backend.failover);
         let remote: BTreeSet<_> = zones
             .flat_map(|zones| &zones.ready)
             .flat_map(|zone| zone.addresses.iter().map(|host| (host, zone.port)))
@@ -91,7 +91,7 @@ impl Index {
         let exists = resolved
             .endpoints
             .iter()
-            .any(|own| (own.address, own.port) == (address.ip(), port));
+            .any(|endpoint| (endpoint.address, endpoint.port) == (address.ip(), port));
         let external = resolved.external_address.as_ref();
         let is_external =
             external.is_some_and(|(host, port)| self.matches_address(host, *port, address));
@@ -119,22 +119,24 @@ impl Index {
         let external = backend.external.iter().flat_map(|all| &all.services);
         let dataplane = local
             .clone()
-            .find(|own| self.matches_address(&own.address, own.port, address));
+            .find(|endpoint| self.matches_address(&endpoint.address, endpoint.port, address));
         let ingress = remote
             .clone()
-            .find(|own| self.matches_address(&own.address, own.port, address));
-        let mut hosts = external.clone().filter_map(|own| own.host_and_port());
+            .find(|remote| self.matches_address(&remote.address, remote.port, address));
+        let mut hosts = external
+            .clone()
+            .filter_map(|service| service.host_and_port());
         let resource = match (dataplane, ingress) {
-            (Some(own), _) => ResourceKey::of::<kinds::Dataplane>(mesh, &own.dataplane),
-            (_, Some(own)) => ResourceKey::of::<kinds::ZoneIngress>("", &own.ingress),
+            (Some(endpoint), _) => ResourceKey::of::<kinds::Dataplane>(mesh, &endpoint.dataplane),
+            (_, Some(remote)) => ResourceKey::of::<kinds::ZoneIngress>("", &remote.ingress),
             _ if hosts.any(|(host, port)| self.matches_address(host, port, address)) => {
                 backend.port.key.clone()
             }
             _ => return None,
         };
         let hosts = local
-            .map(|own| &*own.address)
-            .chain(remote.map(|own| &*own.address));
+            .map(|endpoint| &*endpoint.address)
+            .chain(remote.map(|endpoint| &*endpoint.address));
         let counts = hosts.map(|host| self.context.hosts.get(host).map_or(1, |all| all.len()));
         Some(Instance {
             service: backend.port.service.clone(),

@@ -115,10 +115,10 @@ impl GatewayGroup {
         }
         let gateway = self.api_gateway()?;
         let listeners = gateway.listeners.one_per_port();
-        let listeners = listeners.filter(|own| own.protocol != ListenerProtocol::Udp);
+        let listeners = listeners.filter(|listener| listener.protocol != ListenerProtocol::Udp);
         let failover = gateway.failover.iter().filter(|policy| policy.receives());
-        let ports = listeners.map(|own| own.port);
-        let ports = ports.chain(failover.map(|own| own.port));
+        let ports = listeners.map(|listener| listener.port);
+        let ports = ports.chain(failover.map(|failover| failover.port));
         Some((&gateway.meta.key, ports.collect()))
     }
 

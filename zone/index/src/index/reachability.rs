@@ -73,8 +73,8 @@ fn resolve(
         .matching(&target, &proxy.identity, &tables.zone);
     // As in Kuma, a port that a service does not have selects all of its ports.
     let has_port = |key: &ResourceKey| {
-        let mut own = tables.catalog.ports_of(key).iter();
-        own.any(|own| Some(own.port) == reference.port)
+        let mut ports = tables.catalog.ports_of(key).iter();
+        ports.any(|port| Some(port.port) == reference.port)
     };
     ports.retain(|port| Some(port.port) == reference.port || !has_port(&port.key));
     ports.iter().map(|port| port.service.clone()).collect()

@@ -226,7 +226,7 @@ impl<'a> Viewer<'a> {
     fn sees(self, namespace: Option<&str>) -> bool {
         match self {
             Self::System => true,
-            Self::Namespace(own) => namespace == Some(own),
+            Self::Namespace(visible) => namespace == Some(visible),
         }
     }
 }

@@ -59,8 +59,11 @@ pub(crate) fn pod_claims(dataplane: &Arc<str>, networking: &Networking) -> Box<[
         if role == PodInboundRole::Excluded || inbound.state() == State::Ignored {
             return None;
         }
-        let own = Some(&inbound.address).filter(|address| !address.is_empty());
-        let ip: IpAddr = own.unwrap_or(&networking.address).parse().ok()?;
+        let inbound_address = Some(&inbound.address).filter(|address| !address.is_empty());
+        let ip: IpAddr = inbound_address
+            .unwrap_or(&networking.address)
+            .parse()
+            .ok()?;
         let port = u16::try_from(inbound.port).ok().filter(|port| *port > 0)?;
         let protocol = inbound.tags.get(PROTOCOL).unwrap_or(&inbound.protocol);
         let claim = AddressClaim {

@@ -118,7 +118,7 @@ impl IndexedMeshService {
                 let ports = spec
                     .ports
                     .iter()
-                    .map(|own| port(own.port, &own.name, &own.app_protocol));
+                    .map(|declared| port(declared.port, &declared.name, &declared.app_protocol));
                 (ports.collect(), ServiceDefinition::MultiZone(spec))
             }
             _ => {
@@ -126,7 +126,7 @@ impl IndexedMeshService {
                 let ports = spec
                     .ports
                     .iter()
-                    .map(|own| port(own.port, &own.name, &own.app_protocol));
+                    .map(|declared| port(declared.port, &declared.name, &declared.app_protocol));
                 (ports.collect(), ServiceDefinition::Service(spec))
             }
         };

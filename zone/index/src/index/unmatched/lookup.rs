@@ -66,7 +66,7 @@ impl Targets<'_> {
         let tags = required_tags(target)?;
         // The other zone does not receive the policy, so it cannot confirm that the client exists.
         let zones = policy.identity.zone().zip(tags.get(ZONE));
-        let may_exist = zones.is_some_and(|(own, named)| own != named) || self.has_tags(&tags);
+        let may_exist = zones.is_some_and(|(local, named)| local != named) || self.has_tags(&tags);
         (!may_exist).then_some(Mismatch::Tags(tags))
     }
 
@@ -198,8 +198,8 @@ impl Targets<'_> {
                 "Gateway {name} is in mesh {mesh}. Write the policy in that mesh"
             )));
         }
-        let own = gateway.listeners.of_gateway();
-        let names: Vec<&str> = own.map(|listener| &*listener.name).collect();
+        let listeners = gateway.listeners.of_gateway();
+        let names: Vec<&str> = listeners.map(|listener| &*listener.name).collect();
         (!section.is_empty() && !names.contains(&section)).then(|| {
             let names = names.into_iter().filter(|_| is_visible).map(str::to_owned);
             Mismatch::Section(

@@ -50,7 +50,7 @@ impl<'a> Candidate<'a> {
         let own_zone = self.labels.and_then(|labels| labels.get(label::ZONE));
         match self.namespace {
             // A name finds only the resources of the policy's zone.
-            _ if own_zone.is_some_and(|own| own != zone) => {
+            _ if own_zone.is_some_and(|policy_zone| policy_zone != zone) => {
                 format!(
                     "{{kind: {kind}, labels: {{{}: {name}}}}}",
                     label::DISPLAY_NAME
@@ -136,7 +136,8 @@ impl Targets<'_> {
         let differences = |one: &Candidate<'_>| {
             (
                 one.kind != target.kind,
-                one.namespace.is_some_and(|own| own != target.namespace),
+                one.namespace
+                    .is_some_and(|namespace| namespace != target.namespace),
             )
         };
         candidates.sort_by_key(differences);
