@@ -121,9 +121,9 @@ impl MatchedRoute<'_> {
         }];
         header_mutation::apply(&request_edits, headers);
         self.remove_aliases(headers, notes);
-        let own = self.first_backend_edits();
-        let own = own.map_or(&self.route.rule.request, |edits| &edits.request);
-        for edits in [&self.host.request, own] {
+        let backend_edits = self.first_backend_edits();
+        let route_edits = backend_edits.map_or(&self.route.rule.request, |edits| &edits.request);
+        for edits in [&self.host.request, route_edits] {
             let edits = header_mutation::evaluate_request(edits, headers);
             header_mutation::apply(&edits, headers);
             notes.extend(edits.iter().filter_map(skipped_edit_note));

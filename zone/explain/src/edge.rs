@@ -67,7 +67,7 @@ impl<'a> PolicyNode<'a> {
         let removed = Some(&policies.identity_headers[..]).filter(|names| !names.is_empty());
         let mut all = Vec::from_iter(
             pages
-                .filter(|own| !own.pages.is_empty())
+                .filter(|responses| !responses.pages.is_empty())
                 .map(Self::ErrorPages),
         );
         all.extend(policies.compression.as_deref().map(Self::Compression));
@@ -81,18 +81,21 @@ impl<'a> PolicyNode<'a> {
             policies
                 .external_authorization
                 .iter()
-                .map(|own| Self::External(own)),
+                .map(|service| Self::External(service)),
         );
         all.extend(
             policies
                 .identity_rules
                 .iter()
-                .map(|own| Self::Identity(own)),
+                .map(|rule| Self::Identity(rule)),
         );
         all.extend(limits(true));
-        all.extend(
-            pages.and_then(|own| Some(Self::Maintenance(&own.source, own.maintenance.as_ref()?))),
-        );
+        all.extend(pages.and_then(|responses| {
+            Some(Self::Maintenance(
+                &responses.source,
+                responses.maintenance.as_ref()?,
+            ))
+        }));
         all.extend(policies.session_persistence.as_ref().map(Self::Session));
         all
     }
@@ -121,7 +124,7 @@ impl<'a> PolicyNode<'a> {
         let label = match self {
             Self::Client(_) => "client settings",
             Self::ErrorPages(_) => "error pages",
-            Self::Compression(own) if own.encodings.is_empty() => "no compression",
+            Self::Compression(compression) if compression.encodings.is_empty() => "no compression",
             Self::Compression(_) => "compression",
             Self::Addresses(_) => "address rule",
             Self::Cors(_) => "CORS",
@@ -156,19 +159,21 @@ impl<'a> PolicyNode<'a> {
     fn describe(self) -> String {
         match self {
             Self::Client(settings) => describe_client(settings),
-            Self::ErrorPages(own) => {
-                let statuses = own.pages.iter().flat_map(|page| &page.statuses);
+            Self::ErrorPages(responses) => {
+                let statuses = responses.pages.iter().flat_map(|page| &page.statuses);
                 format!("error pages for {}", list(statuses, ", "))
             }
-            Self::Compression(own) if own.encodings.is_empty() => "no compression".to_owned(),
-            Self::Compression(own) => {
-                let names = own
+            Self::Compression(compression) if compression.encodings.is_empty() => {
+                "no compression".to_owned()
+            }
+            Self::Compression(compression) => {
+                let names = compression
                     .encodings
                     .iter()
                     .map(|name| format!("{name:?}").to_lowercase());
                 format!(
                     "compresses responses from {} bytes with {}",
-                    own.min_bytes,
+                    compression.min_bytes,
                     list(names, " or ")
                 )
             }
@@ -202,17 +207,22 @@ impl<'a> PolicyNode<'a> {
                 "requires {}",
                 list(rule.any_of.iter().map(describe_identity), "; or ")
             ),
-            Self::Maintenance(_, own) if own.except.is_empty() => "maintenance".to_owned(),
-            Self::Maintenance(_, own) => {
-                format!("maintenance, except for {}", list(&own.except, ", "))
+            Self::Maintenance(_, maintenance) if maintenance.except.is_empty() => {
+                "maintenance".to_owned()
+            }
+            Self::Maintenance(_, maintenance) => {
+                format!(
+                    "maintenance, except for {}",
+                    list(&maintenance.except, ", ")
+                )
             }
             Self::Session(session) if !session.endpoint_cookies.is_empty() => format!(
                 "keeps a client with one backend, and with one endpoint by the cookie {}",
                 session.endpoint_cookies.join(" or ")
             ),
-            Self::Session(own) => format!(
+            Self::Session(session) => format!(
                 "keeps a client with one endpoint by the cookie {}",
-                own.cookie
+                session.cookie
             ),
         }
     }
@@ -350,11 +360,11 @@ fn describe_method(method: &AuthenticationMethod) -> String {
 }
 
 fn describe_identity(allowed: &AllowedIdentity) -> String {
-    let claims = allowed.claims.iter().map(|own| {
+    let claims = allowed.claims.iter().map(|condition| {
         format!(
             "the claim {} with {}",
-            own.claim.join("."),
-            list(&own.any_of, " or ")
+            condition.claim.join("."),
+            list(&condition.any_of, " or ")
         )
     });
     let names = Some(&allowed.certificate_names).filter(|names| !names.is_empty());

@@ -17,7 +17,8 @@ impl<'a> HealthCheck<'a> {
     /// Returns `None` if the request is not one.
     pub(crate) fn of(host: &'a ir::VirtualHost, headers: &Headers) -> Option<Self> {
         let endpoint = host.health.as_deref();
-        let endpoint = endpoint.filter(|own| *own.path == *query::without(&headers.path))?;
+        let endpoint =
+            endpoint.filter(|endpoint| *endpoint.path == *query::without(&headers.path))?;
         let name = host_and_port(&headers.authority).0.to_ascii_lowercase();
         let condition = endpoint.condition(&name)?;
         Some(Self {
@@ -32,10 +33,12 @@ impl<'a> HealthCheck<'a> {
         gateway: &ir::Gateway,
         fails: impl Fn(&str, &ir::Endpoint) -> bool,
     ) -> LocalReply {
-        let answer = self.endpoint.answer(self.condition, gateway, |name, own| {
-            let cluster = gateway.clusters.get(name);
-            cluster.is_some_and(|cluster| fails(&cluster.service, own))
-        });
+        let answer = self
+            .endpoint
+            .answer(self.condition, gateway, |name, endpoint| {
+                let cluster = gateway.clusters.get(name);
+                cluster.is_some_and(|cluster| fails(&cluster.service, endpoint))
+            });
         let (status, cause) = match answer {
             HealthAnswer::Healthy => {
                 let paths = self.condition.rules().iter().map(|rule| &*rule.path);

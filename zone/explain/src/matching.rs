@@ -14,7 +14,7 @@ pub(crate) fn check(route: &Route, headers: &Headers) -> Result<(), String> {
     check(&route.matcher).or_else(|reason| {
         let is_preflight = route
             .preflight_match()
-            .is_some_and(|own| check(&own).is_ok());
+            .is_some_and(|preflight| check(&preflight).is_ok());
         is_preflight.then_some(()).ok_or(reason)
     })
 }

@@ -45,7 +45,9 @@ impl Observations<'_> {
         outcome: &mut RequestOutcome,
     ) {
         if let Some((health, failure)) = reached.health.zip(self.endpoint_failure) {
-            let reply = health.reply(gateway, |service, own| failure(service, own).is_some());
+            let reply = health.reply(gateway, |service, endpoint| {
+                failure(service, endpoint).is_some()
+            });
             *outcome = RequestOutcome::Answered(reply);
         }
         if self.assumes_endpoints
@@ -70,7 +72,8 @@ impl Observations<'_> {
                     .or_else(|| self.backend_failure(&cluster.service, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
                 if let Some(failure) = self.endpoint_failure {
-                    let fails = |own: &ir::Endpoint| failure(&cluster.service, own).is_some();
+                    let fails =
+                        |endpoint: &ir::Endpoint| failure(&cluster.service, endpoint).is_some();
                     trace.zone = backend::failover_zone(cluster, in_mesh, fails);
                 }
             }

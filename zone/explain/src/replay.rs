@@ -56,7 +56,8 @@ impl Sample<'_> {
     /// Returns the request, assuming the protocol of the listener and the host as the server name.
     fn request(&self, gateway: &ir::Gateway) -> GatewayRequest {
         let mut listeners = gateway.listeners.iter();
-        let tls = listeners.any(|own| own.port == self.port && select::uses_tls(own));
+        let tls =
+            listeners.any(|listener| listener.port == self.port && select::uses_tls(listener));
         GatewayRequest {
             tls,
             port: u16::try_from(self.port).ok(),
@@ -89,7 +90,7 @@ fn locate<'a>(
     chains: &mut ChainIndexes<'a>,
 ) -> Option<Located<'a>> {
     let listener = select::listener(request, &gateway.listeners).value;
-    let listener = listener.filter(|own| select::tls_mismatch(request, own).is_none())?;
+    let listener = listener.filter(|listener| select::tls_mismatch(request, listener).is_none())?;
     let chain = chains
         .entry(address(listener))
         .or_insert_with(|| select::ChainIndex::new(&listener.chains))
@@ -135,7 +136,7 @@ pub fn replay(
         settings: SettingsCache::default(),
     };
     let domains = comparison.changed_domains();
-    let suffixes = Vec::from_iter(domains.iter().filter_map(|own| own.strip_prefix('*')));
+    let suffixes = Vec::from_iter(domains.iter().filter_map(|domain| domain.strip_prefix('*')));
     let is_changed_host = |authority: &str| {
         let name = host_and_port(authority)
             .0
@@ -228,7 +229,9 @@ pub fn sampled_routes(
             request,
             route: original_key(&rule.resource.key()).to_string(),
             rule: rule.rule,
-            backend: only.filter(|own| !own.is_empty()).map(ToString::to_string),
+            backend: only
+                .filter(|service| !service.is_empty())
+                .map(ToString::to_string),
             status: match &evaluation.outcome {
                 RequestOutcome::Answered(reply) => Some(reply.status),
                 _ => None,
@@ -292,7 +295,8 @@ impl<'a> Comparison<'a> {
         for (table, host) in hosts {
             let has_changed_backend = || {
                 let mut routes = host.routes.iter();
-                !self.changed_clusters.is_empty() && routes.any(|own| self.has_changed_backend(own))
+                !self.changed_clusters.is_empty()
+                    && routes.any(|route| self.has_changed_backend(route))
             };
             // A host that was not translated again is the same node in both versions.
             let key = (address(&**host), table);
@@ -311,7 +315,7 @@ impl<'a> Comparison<'a> {
 
     fn changed_routes_for(&mut self, sample: &Sample<'_>) -> ChangedRoutes<'a> {
         let by_port = self.by_authority.get(sample.host);
-        if let Some(known) = by_port.and_then(|own| own.get(&sample.port)) {
+        if let Some(known) = by_port.and_then(|ports| ports.get(&sample.port)) {
             return known.clone();
         }
         let root = Sample {
@@ -365,8 +369,9 @@ impl<'a> Comparison<'a> {
         new: &Located<'_>,
     ) -> bool {
         let (name, now) = (request.server_name.as_deref(), Some(self.now));
-        let rejects =
-            |own: &Located<'_>| certificate::rejection(own.gateway, own.chain, name, now).is_some();
+        let rejects = |located: &Located<'_>| {
+            certificate::rejection(located.gateway, located.chain, name, now).is_some()
+        };
         let key = (address(new.chain), request.server_name.clone());
         *self
             .newly_rejected
@@ -427,7 +432,7 @@ impl<'a> Comparison<'a> {
         // One change stands for all possible answers, and must not hide one that breaks.
         let answers = std::iter::once(&after).chain(others.iter().map(|(answer, _)| answer));
         let changes = answers.filter_map(|answer| before.change_to(answer));
-        let mut change = changes.min_by_key(|own| !own.breaking)?;
+        let mut change = changes.min_by_key(|change| !change.breaking)?;
         let unknown = others.into_iter().flat_map(|(_, unknown)| unknown);
         change.depends_on.extend(BTreeSet::from_iter(unknown));
         if let Some(route) = known.route {

@@ -226,7 +226,10 @@ pub(crate) fn host<'m>(authority: &str, table: &'m RouteTable) -> Selected<'m, V
 /// Like [`host`], without the alternatives.
 pub(crate) fn find_host<'m>(authority: &str, table: &'m RouteTable) -> Option<&'m VirtualHost> {
     let name = host_and_port(authority).0.to_ascii_lowercase();
-    let exact = table.exact_hosts.as_ref().and_then(|own| own.get(&*name));
+    let exact = table
+        .exact_hosts
+        .as_ref()
+        .and_then(|hosts| hosts.get(&*name));
     let candidates = exact.into_iter().chain(&table.hosts);
     let ranked = candidates.filter_map(|host| Some((match_rank(&host.domain, &name)?, host)));
     ranked

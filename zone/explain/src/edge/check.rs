@@ -141,7 +141,7 @@ impl PolicyCheck<'_> {
             PolicyNode::Authentication(policy) => self.credentials(policy, headers),
             PolicyNode::External(_) => not_checked("the service is not asked"),
             PolicyNode::Identity(rule) => self.identity(rule),
-            PolicyNode::Maintenance(_, own) => self.maintenance(own),
+            PolicyNode::Maintenance(_, maintenance) => self.maintenance(maintenance),
         }
     }
 

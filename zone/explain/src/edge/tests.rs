@@ -46,7 +46,7 @@ pub(crate) fn view(policies: &[&str]) -> GatewayView {
     index.apply(
         documents
             .map(|text| resource(&text))
-            .map(|own| (own.key.clone(), Some(own))),
+            .map(|resource| (resource.key.clone(), Some(resource))),
     );
     index
         .view(&ProxyId {
@@ -239,7 +239,7 @@ fn policies_are_listed_in_order_of_filters_with_their_results() {
     let results = explanation
         .policies
         .iter()
-        .map(|own| format!("{}: {}", own.policy, own.result));
+        .map(|check| format!("{}: {}", check.policy, check.result));
     assert_eq!(
         Vec::from_iter(results),
         [
@@ -267,7 +267,7 @@ fn policies_are_listed_in_order_of_filters_with_their_results() {
     let names = route
         .policies
         .iter()
-        .filter_map(|own| Some(own.resource.as_ref()?.name.as_str()));
+        .filter_map(|check| Some(check.resource.as_ref()?.name.as_str()));
     assert_eq!(
         Vec::from_iter(names.take(6)),
         [

@@ -94,7 +94,7 @@ pub(super) fn passthrough_denial(
     let port = u32::from(request.port.unwrap_or_else(|| default_port(request.tls)));
     let host = requested_host(query);
     let candidates = rules.iter().filter(|rule| {
-        rule.port.is_none_or(|own| own == port)
+        rule.port.is_none_or(|allowed| allowed == port)
             && request.tls == (rule.protocol == PassthroughProtocol::Tls)
     });
     let matches = |rule: &&PassthroughRule| match &rule.target {

@@ -58,10 +58,12 @@ impl OutboundContext {
             let zone_proxy = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name]
                 .into_iter()
                 .filter_map(|kind| ProxyId::from_key(&ResourceKey::new(kind, "", &id.name)))
-                .find(|own| index.ingress(own).is_some() || index.egress(own).is_some());
+                .find(|zone_proxy| {
+                    index.ingress(zone_proxy).is_some() || index.egress(zone_proxy).is_some()
+                });
             return Err(match (index.view(&id), zone_proxy) {
                 (Some(_), _) => OutboundQueryError::Gateway(id),
-                (None, Some(own)) => OutboundQueryError::ZoneProxy(own),
+                (None, Some(zone_proxy)) => OutboundQueryError::ZoneProxy(zone_proxy),
                 (None, None) => OutboundQueryError::NotFound(id),
             });
         };
@@ -98,8 +100,8 @@ impl OutboundContext {
             let listener = listeners.find(|listener| {
                 destination.iter().all(|(key, value)| {
                     let mut tags = [selector, &listener.tags, &gateway.tags].into_iter();
-                    let own = tags.find_map(|tags| tags.get(key));
-                    own.map_or(key != SERVICE, |own| own == value || own == ANY)
+                    let actual = tags.find_map(|tags| tags.get(key));
+                    actual.map_or(key != SERVICE, |actual| actual == value || actual == ANY)
                 })
             })?;
             Some(CrossMeshTrace {

@@ -48,7 +48,7 @@ impl Answer {
     }
 
     fn new(outcome: &RequestOutcome) -> Self {
-        let (summary, own) = match outcome {
+        let (summary, outcome_settings) = match outcome {
             RequestOutcome::Forwarded(sent) => (
                 describe_backends(outcome),
                 json!({"host": sent.host, "path": sent.path}),
@@ -79,7 +79,11 @@ impl Answer {
             } else {
                 100.0
             },
-            settings: [settings([own]), Settings::default(), Settings::default()],
+            settings: [
+                settings([outcome_settings]),
+                Settings::default(),
+                Settings::default(),
+            ],
         }
     }
 
@@ -109,7 +113,12 @@ impl Answer {
         } else if names.is_empty() && after.failing <= self.failing {
             return None;
         }
-        let is_set = |name: &str| after.settings.iter().any(|own| own.contains_key(name));
+        let is_set = |name: &str| {
+            after
+                .settings
+                .iter()
+                .any(|settings| settings.contains_key(name))
+        };
         let undecided = UNDECIDED
             .into_iter()
             .filter(|(name, _)| names.contains(name) && is_set(name));
@@ -180,14 +189,14 @@ impl SettingsCache {
         answer.authentication.clone_from(&policies.authentication);
         let of_route = route.traffic().and_then(|traffic| traffic.fault.as_ref());
         for fault in located.host.faults.iter().chain(of_route) {
-            if let Some(abort) = fault.abort.as_ref().filter(|own| own.value >= 400) {
+            if let Some(abort) = fault.abort.as_ref().filter(|abort| abort.value >= 400) {
                 answer.failing += (100.0 - answer.failing) * abort.percentage.get() / 100.0;
             }
         }
         let mut services = policies.external_authorization.iter();
-        if services
-            .any(|own| !own.fails_open && located.gateway.endpoints_of(&own.cluster).is_empty())
-        {
+        if services.any(|service| {
+            !service.fails_open && located.gateway.endpoints_of(&service.cluster).is_empty()
+        }) {
             answer.fail("refused (no authorization service)");
         }
         let pages = policies.error_pages.as_ref();
@@ -234,7 +243,7 @@ fn rule_settings(gateway: &ir::Gateway, rule: &ir::Rule) -> Settings {
         Action::Forward(forward) => {
             let backends = || forward.backends.iter();
             let edits = backends().filter_map(|backend| backend.edits.as_ref());
-            let clusters = backends().map(|own| gateway.clusters.get(own.target.cluster()));
+            let clusters = backends().map(|backend| gateway.clusters.get(backend.target.cluster()));
             parts.push(json!(forward.traffic));
             parts.push(json!({
                 "backendHeaders": Vec::from_iter(edits),

@@ -34,7 +34,7 @@ impl Condition<'_> {
             (ValueMatch::Absent, _) => Some(check(&[])),
             (_, ValueMatch::Present) => Some(true),
             (_, ValueMatch::Absent) => Some(false),
-            (own, other) => (own == other).then_some(true),
+            (condition, other) => (condition == other).then_some(true),
         }
     }
 }
@@ -98,7 +98,7 @@ impl<'a> RouteMatcher<'a> {
     ) -> Option<Vec<Condition<'a>>> {
         let (matcher, headers) = (&route.matcher, &located.headers);
         let may_be_preflight = || headers.method == "OPTIONS" && route.cors().is_some();
-        let has_method = matcher.method.is_none_or(|own| own == headers.method);
+        let has_method = matcher.method.is_none_or(|method| method == headers.method);
         if !(has_method || may_be_preflight()) || !self.has_path(route, &headers.path) {
             return None;
         }

@@ -41,7 +41,7 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
     };
     let mut translate = |documents: &[&str]| {
         let resources = documents.iter().map(|text| resource(text));
-        index.apply(resources.map(|own| (own.key.clone(), Some(own))));
+        index.apply(resources.map(|resource| (resource.key.clone(), Some(resource))));
         translator
             .translate(&index.view(&id).unwrap().group)
             .gateway
