@@ -46,7 +46,8 @@ impl PortTarget {
             u16::try_from(port).ok().filter(|port| *port != 0)
         });
         let references = policy.target_refs.into_iter();
-        let references = references.filter(|own| own.kind == "Gateway" && port.is_some());
+        let references =
+            references.filter(|reference| reference.kind == "Gateway" && port.is_some());
         let targets = references.map(|reference| Self {
             reference,
             namespace: namespace.to_owned(),

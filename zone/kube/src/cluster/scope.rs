@@ -70,8 +70,9 @@ impl WatchScope {
             Value::Array(items) => items.iter().find_map(|item| self.refusal_in(item)),
             Value::Object(fields) => {
                 let namespace = fields.get("namespace").and_then(Value::as_str);
-                let own = namespace.filter(|_| fields.contains_key("name"));
-                own.and_then(|namespace| self.refusal(namespace))
+                let referenced = namespace.filter(|_| fields.contains_key("name"));
+                referenced
+                    .and_then(|namespace| self.refusal(namespace))
                     .or_else(|| fields.values().find_map(|value| self.refusal_in(value)))
             }
             _ => None,

@@ -171,8 +171,11 @@ impl ChangeGate {
             }
         }
         let late = BTreeSet::from_iter(try_join_all(checks).await?.into_iter().flatten());
-        let is_late =
-            |key: &&WatchedKey| namespaces(key, cache).iter().any(|own| late.contains(own));
+        let is_late = |key: &&WatchedKey| {
+            namespaces(key, cache)
+                .iter()
+                .any(|namespace| late.contains(namespace))
+        };
         let waiting = self.held.keys().filter(is_late);
         Ok(waiting.map(|key| Arc::clone(&key.namespace)).collect())
     }

@@ -144,7 +144,7 @@ impl<'a> StatusPatch<'a> {
     /// project's domain are kept.
     fn conditions(&self, before: &Value, conditions: &[ApiCondition]) -> Value {
         let generation = self.object.generation;
-        let own = conditions.iter().map(|condition| {
+        let updated = conditions.iter().map(|condition| {
             let old = items(&before["conditions"]).find(|old| old["type"] == condition.r#type);
             let (old, status) = (old.unwrap_or(&Value::Null), json!(condition.status));
             // The zone waits for acknowledgments, as after its restart. That changes nothing yet.
@@ -174,7 +174,7 @@ impl<'a> StatusPatch<'a> {
             domain.is_some_and(|(domain, _)| domain != "torii.io")
         });
         let mut all: Vec<Value> = Vec::new();
-        for condition in own.chain(foreign.cloned()) {
+        for condition in updated.chain(foreign.cloned()) {
             // The type is the key of the list.
             if all.iter().all(|other| other["type"] != condition["type"]) {
                 all.push(condition);

@@ -450,14 +450,18 @@ fn gateway_status_waits_for_its_infrastructure_and_includes_it() {
 
 #[test]
 fn class_is_accepted_only_by_the_control_plane_that_serves_it() {
-    for (target, own) in [
+    for (target, expected_class) in [
         (SyncTarget::Zone, "torii"),
         (SyncTarget::Global, "torii-global"),
     ] {
         let (reports, cache) = (StatusReports::default(), cluster(target));
         for class in ["torii", "torii-global", "other"] {
             let status = patch(&reports, &cache, &key(Kind::GatewayClass, class));
-            assert_eq!(status.is_some(), class == own, "{target:?} {class}");
+            assert_eq!(
+                status.is_some(),
+                class == expected_class,
+                "{target:?} {class}"
+            );
         }
     }
 }

@@ -534,9 +534,9 @@ fn instance_owns_only_objects_that_it_controls() {
 
 #[test]
 fn instance_gets_token_only_for_gateway_and_service_of_its_namespace() {
-    let own = default_instance().namespace().to_owned();
+    let namespace = default_instance().namespace().to_owned();
     for (list, service, error) in [
-        (format!("other,{own}"), "edge-gateway", None),
+        (format!("other,{namespace}"), "edge-gateway", None),
         ("*".to_owned(), "edge-gateway", None),
         (
             "other".to_owned(),

@@ -90,14 +90,14 @@ impl ReferencedParameters {
                 "spec.gatewayClassName: namespace {namespace} may not use the host ports of this class. Choose another class, or ask an administrator to add the namespace to spec.daemonSet.namespaces of GatewayParameters {class_namespace}/{class_name}"
             ));
         }
-        let Some(own) = self.own else {
+        let Some(of_gateway) = self.own else {
             return class.settings();
         };
-        let name = own.name_any();
-        let merged = if own.spec.daemon_set.is_some() {
+        let name = of_gateway.name_any();
+        let merged = if of_gateway.spec.daemon_set.is_some() {
             Err("spec.daemonSet: only the parameters of a GatewayClass can open host ports. Remove the field, and use a class that has it".to_owned())
         } else {
-            class.overridden_by(&own)
+            class.overridden_by(&of_gateway)
         };
         merged
             .and_then(GatewayParameters::settings)
@@ -107,17 +107,18 @@ impl ReferencedParameters {
 
 impl GatewayParameters {
     /// Returns these parameters with the fields and annotations that `own` sets.
-    fn overridden_by(mut self, own: &Self) -> Result<Self, String> {
+    fn overridden_by(mut self, overrides: &Self) -> Result<Self, String> {
         // A Gateway cannot unset a field, so it must not inherit any that its Service cannot have.
         let service = &mut self.spec.service_template;
-        let own_type = own.spec.service_type;
+        let own_type = overrides.spec.service_type;
         if own_type.is_some_and(|r#type| service.spec.check_type(r#type).is_err()) {
             service.spec = ServiceTemplate::default().spec;
         }
         let mut spec = json!(self.spec);
-        merge(&mut spec, json!(own.spec));
+        merge(&mut spec, json!(overrides.spec));
         self.spec = serde_json::from_value(spec).map_err(|error| error.to_string())?;
-        self.annotations_mut().extend(own.annotations().clone());
+        self.annotations_mut()
+            .extend(overrides.annotations().clone());
         Ok(self)
     }
 

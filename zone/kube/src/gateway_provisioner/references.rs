@@ -97,13 +97,18 @@ pub(super) async fn read_for_gateway(
     };
     let class_name = &definition.spec.gateway_class_name;
     let class = class.map_err(|message| format!("GatewayClass {class_name}: {message}"));
-    let own = match referenced_name(&definition.spec) {
+    let of_gateway = match referenced_name(&definition.spec) {
         Ok(Some(name)) => Box::pin(read(context, GATEWAY_FIELD, namespace, name))
             .await?
             .map(Some),
         other => other.map(|_| None),
     };
-    Ok(class.and_then(|class| Ok(ReferencedParameters { class, own: own? })))
+    Ok(class.and_then(|class| {
+        Ok(ReferencedParameters {
+            class,
+            own: of_gateway?,
+        })
+    }))
 }
 
 /// Reads and validates the parameters of a class.

@@ -398,7 +398,7 @@ fn affected_conditions_displace_no_others_and_disappear() {
             .as_array()
             .unwrap()
             .iter()
-            .map(|own| &own["type"]),
+            .map(|condition| &condition["type"]),
     );
     assert_eq!(
         json!([types[0], types[6], types[7]]),

@@ -14,22 +14,27 @@ use crate::gateway_provisioner::status::addresses;
 fn with_parameters<'a>(
     definition: &'a GatewayDefinition,
     class: &Value,
-    own: &Value,
+    of_gateway: &Value,
 ) -> Result<DesiredGateway<'a>, String> {
     let object =
         |name, spec| json!({ "metadata": { "name": name, "namespace": "shop" }, "spec": spec });
     let parameters = ReferencedParameters {
         class: serde_json::from_value(object("defaults", class)).unwrap(),
-        own: serde_json::from_value(object("own", own)).unwrap(),
+        own: serde_json::from_value(object("own", of_gateway)).unwrap(),
     };
     DesiredGateway::new(definition, Ok(parameters)).map_err(|problem| problem.message)
 }
 
 /// Returns all objects of a Gateway in `namespace` that has been scaled to `replicas`.
-fn build_in(namespace: &str, replicas: i32, class: &Value, own: &Value) -> Result<Value, String> {
+fn build_in(
+    namespace: &str,
+    replicas: i32,
+    class: &Value,
+    of_gateway: &Value,
+) -> Result<Value, String> {
     let mut definition = gateway("edge", json!({}));
     definition.metadata.namespace = Some(namespace.to_owned());
-    let desired = with_parameters(&definition, class, own)?;
+    let desired = with_parameters(&definition, class, of_gateway)?;
     let observed = ObservedInstance {
         deployment: serde_json::from_value(json!({ "spec": { "replicas": replicas } })).unwrap(),
         ..ObservedInstance::default()
@@ -49,8 +54,8 @@ fn build_in(namespace: &str, replicas: i32, class: &Value, own: &Value) -> Resul
     }))
 }
 
-fn build(class: &Value, own: &Value) -> Value {
-    build_in("shop", 2, class, own).unwrap()
+fn build(class: &Value, of_gateway: &Value) -> Value {
+    build_in("shop", 2, class, of_gateway).unwrap()
 }
 
 #[test]
@@ -78,8 +83,8 @@ fn gateway_overrides_fields_of_its_class() {
         } },
     });
     let pod = json!({ "nodeSelector": { "pool": "shop" }, "tolerations": [{ "key": "b" }] });
-    let own = json!({ "accessLog": "Disabled", "podTemplate": { "spec": pod } });
-    let built = build(&class, &own);
+    let of_gateway = json!({ "accessLog": "Disabled", "podTemplate": { "spec": pod } });
+    let built = build(&class, &of_gateway);
     assert_eq!(built["workload"]["spec"]["replicas"], 2);
     assert_eq!(built["log"], Value::Null);
     let pod = &built["pod"];
@@ -99,8 +104,13 @@ fn gateway_overrides_fields_of_its_class() {
 #[test]
 fn budget_needs_several_replicas_and_spreading_yields_to_template() {
     let none = json!({});
-    let budget = |replicas, own: Value| {
-        let built = build_in("shop", replicas, &none, &json!({ "disruptionBudget": own }));
+    let budget = |replicas, setting: Value| {
+        let built = build_in(
+            "shop",
+            replicas,
+            &none,
+            &json!({ "disruptionBudget": setting }),
+        );
         built.unwrap()["budget"]["spec"]["maxUnavailable"].clone()
     };
     assert_eq!(budget(1, json!({ "enabled": true })), Value::Null);
@@ -109,8 +119,8 @@ fn budget_needs_several_replicas_and_spreading_yields_to_template() {
     assert_eq!(budget(2, json!({ "enabled": false })), Value::Null);
 
     let anti_affinity = |pod: Value| {
-        let own = json!({ "podTemplate": { "spec": pod } });
-        build(&none, &own)["pod"]["affinity"]["podAntiAffinity"].clone()
+        let of_gateway = json!({ "podTemplate": { "spec": pod } });
+        build(&none, &of_gateway)["pod"]["affinity"]["podAntiAffinity"].clone()
     };
     let default = anti_affinity(json!({ "affinity": { "nodeAffinity": {} } }));
     let terms = default["preferredDuringSchedulingIgnoredDuringExecution"].as_array();
@@ -137,14 +147,14 @@ fn only_class_opens_host_ports_and_only_for_its_namespaces() {
         json!({ "replicas": 2 }),
         json!({ "disruptionBudget": { "maxUnavailable": 2 } }),
     );
-    for (namespace, of_class, own, expected) in [
+    for (namespace, of_class, of_gateway, expected) in [
         ("bank", &class, &none, "namespace bank may not use"),
         ("shop", &none, &class, "own: spec.daemonSet:"),
         ("infra", &class, &class, "own: spec.daemonSet:"),
         ("infra", &class, &replicas, "own: spec.replicas:"),
         ("infra", &class, &budget, "own: spec.disruptionBudget:"),
     ] {
-        let message = build_in(namespace, 1, of_class, own).unwrap_err();
+        let message = build_in(namespace, 1, of_class, of_gateway).unwrap_err();
         assert!(message.contains(expected), "{message}");
     }
 }
