@@ -377,11 +377,11 @@ impl XdsSnapshot {
     /// Returns whether both snapshots share the same map for a type. `false` does not imply that
     /// the contents differ.
     pub fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
-        let (own, other) = (
+        let (resources, other) = (
             &self.types[type_url.index()],
             &other.types[type_url.index()],
         );
-        own.ptr_eq(other) || own.is_empty() && other.is_empty()
+        resources.ptr_eq(other) || resources.is_empty() && other.is_empty()
     }
 
     /// Returns the names of the resources of one type that were added, removed or changed since
@@ -431,8 +431,8 @@ impl PartialEq for XdsSnapshot {
     fn eq(&self, other: &Self) -> bool {
         TypeUrl::ALL.into_iter().all(|type_url| {
             self.changed_since(type_url, other).all(|name| {
-                let [own, other] = [self, other].map(|snapshot| snapshot.get(type_url, name));
-                own.map(|own| &own.version) == other.map(|other| &other.version)
+                let [resource, other] = [self, other].map(|snapshot| snapshot.get(type_url, name));
+                resource.map(|resource| &resource.version) == other.map(|other| &other.version)
             })
         })
     }

@@ -55,7 +55,9 @@ impl RouteSummary {
     /// Returns whether the route has its own upgrades, or follows redirects.
     pub(crate) fn has_upgrades_or_redirects(&self) -> bool {
         let action = self.action.as_ref();
-        action.is_some_and(|own| !own.upgrades.is_empty() || own.internal_redirects.is_some())
+        action.is_some_and(|action| {
+            !action.upgrades.is_empty() || action.internal_redirects.is_some()
+        })
     }
 
     /// Returns what decides the route's place among path prefixes, or `None` if it has no match.

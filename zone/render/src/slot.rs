@@ -155,10 +155,11 @@ impl SlotFilters {
 
     /// Returns the filters that the slot with this name has when it is filled.
     pub fn of_slot(name: &str) -> Self {
-        let own = GROUPS
+        let groups = GROUPS
             .iter()
             .filter(|(group, _)| name.rsplit(':').next() == Some(group));
-        own.flat_map(|(_, indexes)| indexes.clone())
+        groups
+            .flat_map(|(_, indexes)| indexes.clone())
             .fold(Self::NONE, |all, index| all | Self(1 << index))
     }
 
@@ -229,11 +230,11 @@ pub fn is_own_name(name: &str) -> bool {
 
 /// Renders the ECDS resource of a slot. It is filled if it has any of the `needed` filters.
 pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
-    let own = SlotFilters::of_slot(name);
-    let filters = if (own & needed).is_empty() {
+    let available = SlotFilters::of_slot(name);
+    let filters = if (available & needed).is_empty() {
         SlotFilters::NONE
     } else {
-        own
+        available
     };
     let nested = filters.iter().map(|filter| TypedExtensionConfig {
         name: format!("{FILTER_PREFIX}{}", filter.name),

@@ -27,8 +27,8 @@ pub(super) const KIND: FilterKind = FilterKind {
 };
 
 /// Turns the filter off where a CompressionPolicy starts to apply.
-fn replaced_by(own: &ir::HttpPolicies, inherited: &ir::HttpPolicies) -> Configs {
-    if own.compression.is_none() || inherited.compression.is_some() {
+fn replaced_by(policies: &ir::HttpPolicies, inherited: &ir::HttpPolicies) -> Configs {
+    if policies.compression.is_none() || inherited.compression.is_some() {
         return Vec::new();
     }
     let off = CompressorPerRoute {

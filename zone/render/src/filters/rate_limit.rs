@@ -31,7 +31,7 @@ pub(crate) const ECDS_FILTER_COUNT: usize = 4;
 
 pub(super) const KIND: FilterKind = FilterKind {
     name: FILTER,
-    is_extra_name: |name| ecds_filter_names().any(|own| own == name),
+    is_extra_name: |name| ecds_filter_names().any(|filter| filter == name),
     activation: Activation::DisabledByDefault(filter),
     for_chain: |_, _| vec![filter()],
     for_host: |_| Vec::new(),

@@ -180,11 +180,12 @@ fn build_chains(
     let mut chains = Vec::new();
     let trusted = chain.client.trusted_proxies.as_ref();
     if let Some(proxies) = trusted.filter(|proxies| is_http || proxies.proxy_protocol) {
-        let mut own = build(DownstreamKind::TrustedProxies(proxies.hops));
-        own.filter_chain_match
+        let mut trusted = build(DownstreamKind::TrustedProxies(proxies.hops));
+        trusted
+            .filter_chain_match
             .get_or_insert_default()
             .direct_source_prefix_ranges = wire::cidr_ranges(&proxies.sources);
-        chains.push(own);
+        chains.push(trusted);
     }
     if trusted.is_none_or(|proxies| !proxies.proxy_protocol) {
         chains.push(build(untrusted));
@@ -198,14 +199,15 @@ fn build_chains(
             ..FilterChain::default()
         };
         let (allowed, denied) = client::partition(&route.addresses);
-        for (mut own, ranges) in [(open, allowed), (closed, denied)]
+        for (mut filter_chain, ranges) in [(open, allowed), (closed, denied)]
             .into_iter()
             .filter(|(_, ranges)| !ranges.is_empty())
         {
-            own.filter_chain_match
+            filter_chain
+                .filter_chain_match
                 .get_or_insert_default()
                 .source_prefix_ranges = wire::cidr_ranges(&ranges);
-            chains.push(own);
+            chains.push(filter_chain);
         }
     }
     chains

@@ -20,7 +20,7 @@ pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Ite
     let challenges = host
         .challenges
         .iter()
-        .map(|(name, own)| challenge(host, name, own));
+        .map(|(name, pending)| challenge(host, name, pending));
     // The login filter answers. Without these, the code would go to the backend of a broader route.
     let logins = host
         .login_paths()

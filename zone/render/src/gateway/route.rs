@@ -124,7 +124,10 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         // Envoy removes a client's condition, so only the configuration can add one.
         let may_add_retries = context.may_add_retries
             || !rule.request.values.is_empty()
-            || forward.backends.iter().any(|own| own.edits.is_some())
+            || forward
+                .backends
+                .iter()
+                .any(|backend| backend.edits.is_some())
             || *rule.policies != ir::HttpPolicies::default();
         let retries = forward.traffic.retry.as_ref();
         if let Some(conditions) = retries.and_then(retry::idempotent_header) {

@@ -222,7 +222,7 @@ fn slot_filters(host: &ir::VirtualHost, message: &[u8], offsets: &[usize]) -> Sl
 /// Returns whether a receiver of a route's requests may need the tags header.
 fn may_stay_in_mesh(route: &ir::Route) -> bool {
     matches!(&route.rule.action, Action::Forward(forward)
-        if !forward.mirrors.is_empty() || forward.backends.iter().any(|own| !own.target.is_external()))
+        if !forward.mirrors.is_empty() || forward.backends.iter().any(|backend| !backend.target.is_external()))
 }
 
 /// Returns the clusters of a route's backends, mirrors and policies.

@@ -157,7 +157,7 @@ fn principals(
         rule.client
             .sni
             .as_deref()
-            .is_none_or(|own| Some(own) == sni)
+            .is_none_or(|name| Some(name) == sni)
     };
     let rules = access.rules.iter().enumerate();
     let rules = rules.filter(|(_, rule)| wanted(rule.action) && applies(rule));

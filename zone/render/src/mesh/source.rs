@@ -29,12 +29,12 @@ fn any_of(sources: &[Tags]) -> HeaderMatcher {
 /// the requests of sidecars.
 fn matching(client: &ClientCondition, except: &[ClientCondition]) -> Vec<HeaderMatcher> {
     let tagged = |client: &ClientCondition| regex_matcher(TAGS, pattern(&client.tags));
-    let own = (!client.tags.is_empty()).then(|| tagged(client));
+    let by_tags = (!client.tags.is_empty()).then(|| tagged(client));
     let others = except.iter().map(|other| HeaderMatcher {
         invert_match: true,
         ..tagged(other)
     });
-    let mut matchers: Vec<_> = own.into_iter().chain(others).collect();
+    let mut matchers: Vec<_> = by_tags.into_iter().chain(others).collect();
     if !matchers.is_empty() {
         matchers.push(lacks(GATEWAY_TAG.to_owned()));
     }

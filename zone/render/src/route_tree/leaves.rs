@@ -69,26 +69,26 @@ impl Builder<'_, '_> {
         let next_byte = |index: usize| text(index).as_bytes()[depth];
         let (ending, mut longer) =
             group.split_at(group.partition_point(|i| text(*i).len() == depth));
-        let mut own = ending.to_vec();
+        let mut indexes = ending.to_vec();
         while let Some(byte) = longer.first().copied().map(next_byte) {
             let child;
             (child, longer) = longer.split_at(longer.partition_point(|i| next_byte(*i) == byte));
             let shared = ending.iter().filter(|i| routes[**i].key.allows_next(byte));
             if shared.clone().any(|index| !routes[*index].can_copy) {
-                own.extend(child);
+                indexes.extend(child);
                 continue;
             }
             let count = self.inherited.len();
             self.inherited.extend(shared);
-            own.extend(self.place(child, depth + 1));
+            indexes.extend(self.place(child, depth + 1));
             self.inherited.truncate(count);
         }
-        if depth > 0 && own.len() >= self.min_own.max(self.inherited.len()) {
-            own.extend(&self.inherited);
-            own.sort_unstable();
+        if depth > 0 && indexes.len() >= self.min_own.max(self.inherited.len()) {
+            indexes.extend(&self.inherited);
+            indexes.sort_unstable();
             let prefix = &text(group[0])[..depth];
-            self.leaves.insert(prefix, std::mem::take(&mut own));
+            self.leaves.insert(prefix, std::mem::take(&mut indexes));
         }
-        own
+        indexes
     }
 }

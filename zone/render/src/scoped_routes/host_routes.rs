@@ -65,14 +65,17 @@ impl HostRoutes {
 
     /// Returns the clusters of all backends and mirrors.
     pub(super) fn clusters(&self) -> BTreeSet<&Arc<str>> {
-        self.list.iter().flat_map(|own| &own.clusters).collect()
+        self.list.iter().flat_map(|route| &route.clusters).collect()
     }
 }
 
 impl HostRoute {
     fn new(id: u64, encoded: Bytes) -> Self {
         let route = RouteSummary::decode(&*encoded).unwrap_or_default();
-        let path = route.matcher.as_ref().map(|own| &own.path_specifier);
+        let path = route
+            .matcher
+            .as_ref()
+            .map(|matcher| &matcher.path_specifier);
         // A CONNECT request has no path.
         let is_connect = matches!(path, Some(Some(PathSpecifier::ConnectMatcher(_))));
         let mut configs = route.filter_configs.iter();

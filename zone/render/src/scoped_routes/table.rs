@@ -155,8 +155,8 @@ impl SplitRouteTable {
     }
 
     fn tables(&self) -> impl Iterator<Item = &Table> {
-        let own = self.hosts.values().filter_map(|host| host.table.as_ref());
-        own.chain(&self.common)
+        let per_host = self.hosts.values().filter_map(|host| host.table.as_ref());
+        per_host.chain(&self.common)
     }
 }
 

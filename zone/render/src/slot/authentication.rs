@@ -175,9 +175,9 @@ fn jwt(token: &JwtValidation, header: &str, prefixes: &[&str]) -> JwtAuthenticat
         value_prefix: (*prefix).to_owned(),
     });
     // `claim_name` would split a name such as https://example.com/roles at its dot.
-    let claim_to_headers = token.claim_headers.iter().map(|own| JwtClaimToHeader {
-        header_name: own.header.clone(),
-        claim_path: own
+    let claim_to_headers = token.claim_headers.iter().map(|mapping| JwtClaimToHeader {
+        header_name: mapping.header.clone(),
+        claim_path: mapping
             .claim
             .iter()
             .map(|key| PathSegment { key: key.clone() })

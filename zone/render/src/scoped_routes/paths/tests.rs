@@ -142,7 +142,7 @@ proptest! {
             let fresh = convert(&mut ScopedRouteTables::new(SMALL), host(prefixes.clone()));
             prop_assert_eq!(&after, &fresh);
             for path in &paths {
-                let first = |all: &[String]| all.iter().find(|own| path.starts_with(*own)).cloned();
+                let first = |all: &[String]| all.iter().find(|prefix| path.starts_with(*prefix)).cloned();
                 let old = select(&before, path).filter(|name| after.get(TypeUrl::Route, name).is_some());
                 for table in old.into_iter().chain([select(&after, path).unwrap_or(INDEX)]) {
                     prop_assert_eq!(first(&routes(&after, table)), first(&prefixes), "{}", table);
