@@ -110,10 +110,10 @@ impl ListenerEdge {
                 .iter()
                 .filter(|(name, _)| covers(&host.domain, name));
             host.challenges = covered
-                .map(|(name, own)| (name.clone(), own.clone()))
+                .map(|(name, challenge)| (name.clone(), challenge.clone()))
                 .collect();
-        } else if let Some((name, own)) = self.challenges.get_key_value(&*host.domain) {
-            host.challenges.insert(name.clone(), own.clone());
+        } else if let Some((name, challenge)) = self.challenges.get_key_value(&*host.domain) {
+            host.challenges.insert(name.clone(), challenge.clone());
         }
         client::edit_headers(&self.client, port, host);
     }
@@ -190,7 +190,7 @@ fn apply(
     }
     let mut rule = ir::Rule::clone(&route.rule);
     rule.policies = combination.policies.clone();
-    let is_grpc = matches!(&rule.action, Action::Forward(to) if to.grpc || to.backends.iter().all(|own| is_grpc(own.target.cluster())));
+    let is_grpc = matches!(&rule.action, Action::Forward(to) if to.grpc || to.backends.iter().all(|backend| is_grpc(backend.target.cluster())));
     let leads_to_https = matches!(&rule.action, Action::Redirect(to) if to.scheme.as_deref() == Some("https"))
         && combination.response.is_none();
     let buffered = rule
@@ -335,7 +335,7 @@ pub(crate) fn for_stream<'a>(
     let attached: Vec<_> = attached.into_iter().collect();
     let mut rules = Vec::new();
     let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
-    for policy in attached.into_iter().map(|own| &*own.policy) {
+    for policy in attached.into_iter().map(|attached| &*attached.policy) {
         match (&policy.content, policy.kind) {
             (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
                 return Err("a policy of the listener or route is invalid; see its status");
@@ -383,9 +383,9 @@ pub(crate) fn for_stream<'a>(
 /// Reports the policies of a UDP listener, none of which applies.
 pub(crate) fn report_udp(attached: &[AttachedPolicy], xds_name: &str, report: &mut Diagnostics) {
     let others = attached.iter();
-    for own in others.filter(|own| own.policy.kind != GlobalTraffic::KIND) {
+    for attached in others.filter(|attached| attached.policy.kind != GlobalTraffic::KIND) {
         report_not_applied(
-            &own.policy,
+            &attached.policy,
             "does not apply to UDP listeners: select the other listeners in targetRefs",
             xds_name,
             report,
@@ -401,7 +401,8 @@ pub(crate) fn report_login_conflicts(
 ) {
     let paths = host.login_paths();
     for policies in host.routes.iter().map(|route| &route.rule.policies) {
-        let Some((own, login)) = policies.authentication.as_ref().zip(policies.login()) else {
+        let Some((authentication, login)) = policies.authentication.as_ref().zip(policies.login())
+        else {
             continue;
         };
         for (name, path) in [
@@ -420,7 +421,7 @@ pub(crate) fn report_login_conflicts(
                 report.error(
                     DiagnosticLocation {
                         xds_name: table,
-                        resource: &own.source.resource.key(),
+                        resource: &authentication.source.resource.key(),
                     },
                     &*field,
                     reason,

@@ -55,8 +55,10 @@ fn valid(attached: &AttachedPolicy) -> Option<(&ResolvedPolicy, &ResolvedClientT
 fn select<'a>(
     attached: impl IntoIterator<Item = &'a AttachedPolicy>,
 ) -> Option<(&'a ResolvedPolicy, &'a ResolvedClientTraffic)> {
-    let candidates = attached.into_iter().filter(|own| valid(own).is_some());
-    valid(candidates.min_by_key(|own| (Reverse(own.level), &own.policy.precedence))?)
+    let candidates = attached
+        .into_iter()
+        .filter(|attached| valid(attached).is_some());
+    valid(candidates.min_by_key(|attached| (Reverse(attached.level), &attached.policy.precedence))?)
 }
 
 /// Returns the ClientTrafficPolicy of a listener if it loads certificates on demand.
@@ -76,7 +78,7 @@ impl PortClients {
     ) -> Self {
         let mut trusted = listeners
             .into_iter()
-            .filter_map(|own| select(own)?.1.settings.trusted_proxies.as_ref());
+            .filter_map(|policies| select(policies)?.1.settings.trusted_proxies.as_ref());
         let proxy_protocol = trusted
             .find(|proxies| proxies.proxy_protocol)
             .map(|proxies| TrustedProxies {
@@ -118,7 +120,7 @@ impl PortClients {
         }
         for (other, _) in listeners
             .iter()
-            .filter_map(|own| select(*own))
+            .filter_map(|policies| select(*policies))
             .filter(|(other, _)| other.source != policy.source)
         {
             let cause = format!(

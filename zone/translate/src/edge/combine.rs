@@ -153,18 +153,22 @@ impl Combination {
         let mut selected: Vec<&AttachedPolicy> = Vec::new();
         for of_owner in attached.chunk_by(|left, right| left.level.owner() == right.level.owner()) {
             let mut candidates = of_owner.to_vec();
-            candidates.retain(|own| own.policy.content.is_ok() || is_restriction(own.policy.kind));
-            candidates.sort_by_key(|own| (!own.policy.adds_up()).then_some(Reverse(own.level)));
+            candidates.retain(|candidate| {
+                candidate.policy.content.is_ok() || is_restriction(candidate.policy.kind)
+            });
+            candidates.sort_by_key(|candidate| {
+                (!candidate.policy.adds_up()).then_some(Reverse(candidate.level))
+            });
             let mut kinds = BTreeSet::new();
-            for own in candidates {
-                let policy = &own.policy;
+            for candidate in candidates {
+                let policy = &candidate.policy;
                 if selected
                     .iter()
                     .any(|other| other.policy.source == policy.source)
                 {
                     kinds.insert(rivals(policy));
                 } else if policy.adds_up() {
-                    selected.push(own);
+                    selected.push(candidate);
                 } else if kinds.insert(rivals(policy)) {
                     match selected
                         .iter_mut()
@@ -180,8 +184,8 @@ impl Combination {
                             );
                             self.refused.push((policy.clone(), cause));
                         }
-                        Some(broader) => *broader = own,
-                        None => selected.push(own),
+                        Some(broader) => *broader = candidate,
+                        None => selected.push(candidate),
                     }
                 }
             }
@@ -228,20 +232,20 @@ impl Combination {
 
     fn add(
         &mut self,
-        own: &AttachedPolicy,
+        attached: &AttachedPolicy,
         content: &PolicyContent,
         policies: &mut HttpPolicies,
         listener: &ListenerEdge,
         secure: bool,
     ) -> Result<(), (Cause, String)> {
-        let source = &own.policy.source;
+        let source = &attached.policy.source;
         match content {
             PolicyContent::Authentication(None) | PolicyContent::Closed(_) => {}
             PolicyContent::Authentication(Some(authentication)) => {
                 let check = policies.authentication.insert(authentication.check.clone());
-                self.fit_to_listener(check, &own.policy, listener, secure)?;
+                self.fit_to_listener(check, &attached.policy, listener, secure)?;
                 if check.login().is_some() || check.needs_agent() {
-                    self.needed.push(own.clone());
+                    self.needed.push(attached.clone());
                 }
             }
             PolicyContent::Authorization {
@@ -253,7 +257,7 @@ impl Combination {
                     return Err((Cause::Route, NO_ADDRESS.to_owned()));
                 }
                 policies.addresses.extend(addresses.clone());
-                if let Some((service, backend)) = external.as_ref().zip(own.backend.as_ref()) {
+                if let Some((service, backend)) = external.as_ref().zip(attached.backend.as_ref()) {
                     let backend = backend
                         .as_ref()
                         .map_err(|cause| (Cause::Invalid, cause.to_string()))?;
@@ -272,7 +276,7 @@ impl Combination {
                             cluster,
                             ..service.1.clone()
                         }));
-                    self.needed.push(own.clone());
+                    self.needed.push(attached.clone());
                 }
                 if let Some(rule) = identity {
                     check_identity(rule, policies, listener)?;
@@ -304,7 +308,7 @@ impl Combination {
             // It applies to virtual hosts and clusters, and not to the requests of a rule.
             PolicyContent::GlobalTraffic(policy) => {
                 if let Some(cause) = exceeds_gateway(policy, listener.global_traffic()) {
-                    self.refused.push((own.policy.clone(), cause));
+                    self.refused.push((attached.policy.clone(), cause));
                 }
             }
             PolicyContent::RateLimit {
@@ -317,7 +321,7 @@ impl Combination {
                 // One counter for all clients refuses too many requests, but admits no more.
                 if key.contains(&LimitKey::ClientAddress) && listener.lacks_client_address() {
                     self.refused.push((
-                        own.policy.clone(),
+                        attached.policy.clone(),
                         format!("all clients share one counter, because {NO_ADDRESS}"),
                     ));
                 }
@@ -325,7 +329,7 @@ impl Combination {
                     key,
                     ..limit.clone()
                 }));
-                self.needed.push(own.clone());
+                self.needed.push(attached.clone());
             }
             PolicyContent::Respond(response) => self.response = Some(response.clone()),
             PolicyContent::Rewrite(rewrite) => self.rewrite = Some(rewrite.clone()),
@@ -369,9 +373,12 @@ fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
 }
 
 /// Describes the first failover that a route's policy lists and the gateway's does not allow.
-fn exceeds_gateway(own: &GlobalTraffic, gateway: Option<&Arc<GlobalTraffic>>) -> Option<String> {
+fn exceeds_gateway(
+    traffic: &GlobalTraffic,
+    gateway: Option<&Arc<GlobalTraffic>>,
+) -> Option<String> {
     let mut sources = Vec::new();
-    for entry in own.failover.iter().flat_map(|failover| &failover.zones) {
+    for entry in traffic.failover.iter().flat_map(|failover| &failover.zones) {
         match &entry.from {
             // No zone has this name, so only the gateway's `Any` includes it.
             ZoneList::Any => sources.push("every zone"),
@@ -380,7 +387,7 @@ fn exceeds_gateway(own: &GlobalTraffic, gateway: Option<&Arc<GlobalTraffic>>) ->
     }
     sources.into_iter().find_map(|from| {
         let allowed = gateway.map_or(ZoneList::NONE, |gateway| gateway.zones_from(from));
-        let to = match own.zones_from(from) {
+        let to = match traffic.zones_from(from) {
             ZoneList::Any => (allowed == ZoneList::NONE).then(|| "other zones".to_owned()),
             ZoneList::Named(zones) => zones.into_iter().find(|zone| !allowed.contains(zone)),
         }?;
@@ -422,7 +429,7 @@ fn check_identity(
         && listener
             .verification
             .as_ref()
-            .is_some_and(|own| own.insecure_fallback)
+            .is_some_and(|validation| validation.insecure_fallback)
     {
         "clientCertificate needs a verified certificate: remove the mode AllowInsecureFallback from the Gateway"
     } else {

@@ -23,7 +23,11 @@ pub(crate) fn translate(filter: &CorsFilter, source: Option<Source>) -> CorsRule
         .iter()
         .filter(|name| !credentials || *name != ANY);
     CorsRules {
-        origins: filter.allow_origins.iter().map(|own| origin(own)).collect(),
+        origins: filter
+            .allow_origins
+            .iter()
+            .map(|allowed| origin(allowed))
+            .collect(),
         methods: any_or_listed(&filter.allow_methods),
         headers: any_or_listed(&filter.allow_headers),
         exposed_headers: exposed.cloned().collect(),

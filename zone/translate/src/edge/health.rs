@@ -59,7 +59,11 @@ fn condition(host: &ir::VirtualHost, paths: &[String]) -> HealthCondition {
 
 /// Returns the rule that serves a path, or why requests to it fail.
 fn required(host: &ir::VirtualHost, path: &str) -> Result<RequiredRule, String> {
-    let Some(route) = host.routes.iter().find(|own| serves(&own.matcher, path)) else {
+    let Some(route) = host
+        .routes
+        .iter()
+        .find(|route| serves(&route.matcher, path))
+    else {
         return Err(format!(
             "no route serves {path}: add one, or list other paths in spec.health.hosts of the GlobalTrafficPolicy"
         ));
@@ -67,8 +71,8 @@ fn required(host: &ir::VirtualHost, path: &str) -> Result<RequiredRule, String> 
     let fail = |cause: &str| Err(format!("{}, which serves {path}, {cause}", route.id));
     let clusters: BTreeSet<_> = match &route.rule.action {
         Action::Forward(forward) => {
-            let weighted = forward.backends.iter().filter(|own| own.weight > 0);
-            let valid = weighted.filter_map(|own| own.target.valid_cluster());
+            let weighted = forward.backends.iter().filter(|backend| backend.weight > 0);
+            let valid = weighted.filter_map(|backend| backend.target.valid_cluster());
             let clusters: BTreeSet<_> = valid.cloned().collect();
             if clusters.is_empty() {
                 return fail("has no valid backend");
@@ -101,9 +105,9 @@ fn serves(matcher: &ir::HttpMatch, path: &str) -> bool {
     matcher.method.is_none_or(|method| method == "GET")
         && conditions.all(|value| *value == ir::ValueMatch::Absent)
         && match &matcher.path {
-            PathMatch::Exact(own) => own == path,
-            PathMatch::Prefix(own) => path
-                .strip_prefix(own.as_str())
+            PathMatch::Exact(exact) => exact == path,
+            PathMatch::Prefix(prefix) => path
+                .strip_prefix(prefix.as_str())
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
             PathMatch::Regex(pattern) => matches_required_path(pattern, path),
         }
@@ -285,7 +289,11 @@ fn with_connection_check(
                 all_use_system_resolver &= *system_resolver;
                 all.extend(endpoints.iter().map(|external| &external.endpoint));
             }
-            Some(_) => all.extend(endpoints.iter().flat_map(|own| &own.endpoints)),
+            Some(_) => all.extend(
+                endpoints
+                    .iter()
+                    .flat_map(|assignment| &assignment.endpoints),
+            ),
             None => {}
         }
     }

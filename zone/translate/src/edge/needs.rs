@@ -48,9 +48,9 @@ impl PolicyNeeds {
         clusters: &mut ClusterCache,
     ) {
         let previous = std::mem::take(self);
-        for own in &policies {
-            let source = &own.policy.source;
-            match (&own.policy.content, &own.backend) {
+        for attached in &policies {
+            let source = &attached.policy.source;
+            match (&attached.policy.content, &attached.backend) {
                 (_, Some(Ok(backend))) => {
                     let name = service_cluster(backend, view.api.is_none());
                     if view.api.is_none() && self.clusters.insert(name.clone()) {

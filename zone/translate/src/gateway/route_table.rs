@@ -128,7 +128,7 @@ impl RouteSource<IndexedRoute> for RouteContext<'_> {
         let is_own = || {
             self.listener
                 .routes
-                .binary_search_by(|own| own.name.cmp(&route.name))
+                .binary_search_by(|other| other.name.cmp(&route.name))
                 .is_ok()
         };
         policies_of([&route.key], is_own, listener)
@@ -171,7 +171,7 @@ impl RouteSource<HostRule> for RouteContext<'_> {
             self.listener
                 .target_ref_routes
                 .iter()
-                .any(|own| own.key == origin.key)
+                .any(|other| other.key == origin.key)
         };
         policies_of(
             rule.merged.routes.iter().map(|route| &route.key),

@@ -21,9 +21,9 @@ pub(super) fn trust_bundles(
     report: &mut Diagnostics,
 ) -> Vec<(SecretName, Secret)> {
     let mesh = &view.upstreams.mesh.name;
-    let own = own_mesh.then(|| (SecretName::ca(mesh), view.ca.as_slice()));
+    let mesh_ca = own_mesh.then(|| (SecretName::ca(mesh), view.ca.as_slice()));
     let all = all_meshes.then(|| (SecretName::ca_of_all_meshes(), &*view.all_cas));
-    let secrets = own.into_iter().chain(all).filter_map(|(name, cas)| {
+    let secrets = mesh_ca.into_iter().chain(all).filter_map(|(name, cas)| {
         let bundles = parse_bundles(view, &name, cas, report);
         let texts: Vec<&str> = bundles.iter().map(CaBundle::as_str).collect();
         let secret = Secret {
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn combined_ca_bundle_lists_own_mesh_last() {
-        let (other, own) = (fixture!("rsa-2048.crt"), fixture!("prime256v1.crt"));
-        let meshes = [("m", own), ("z", other)].map(|(mesh, pem)| {
+        let (other, local) = (fixture!("rsa-2048.crt"), fixture!("prime256v1.crt"));
+        let meshes = [("m", local), ("z", other)].map(|(mesh, pem)| {
             let spec = system::Secret {
                 data: Some(pem.into()),
             };
@@ -113,11 +113,11 @@ mod tests {
             [
                 (
                     "mesh_ca:secret:m",
-                    SecretContent::TrustBundle(SecretString::new(own))
+                    SecretContent::TrustBundle(SecretString::new(local))
                 ),
                 (
                     "mesh_ca:secret:all",
-                    SecretContent::TrustBundle(SecretString::new(format!("{other}\n{own}")))
+                    SecretContent::TrustBundle(SecretString::new(format!("{other}\n{local}")))
                 ),
             ]
         );

@@ -43,17 +43,18 @@ impl GatewayTelemetry {
                     chain.tls,
                     DownstreamTls::Passthrough | DownstreamTls::Terminate(_)
                 );
-                let own = view.listeners.iter().filter(|own| {
-                    own.spec.port == port.port
+                let of_chain = view.listeners.iter().filter(|listener| {
+                    listener.spec.port == port.port
                         && (!has_sni
-                            || listener::source(&chain.source.resource, own) == chain.source)
+                            || listener::source(&chain.source.resource, listener) == chain.source)
                 });
                 let api = view
                     .api
                     .as_ref()
                     .map(|api| api.policies_of_chain(&chain.source));
-                let own = own.map(|own| &own.policies).chain(&api);
-                let logs = own.flat_map(|own| own.matched.of_kind::<MeshAccessLog>());
+                let policies = of_chain.map(|listener| &listener.policies).chain(&api);
+                let logs =
+                    policies.flat_map(|policies| policies.matched.of_kind::<MeshAccessLog>());
                 let logs = matched.filter(|policy| logs.clone().any(|log| log.key == policy.key));
                 let is_http = matches!(chain.traffic, Traffic::Http { .. });
                 chains.insert(chain.log_key(), (is_http, logs));

@@ -34,7 +34,7 @@ pub(super) fn update(
     input: ApiInput<'_>,
 ) {
     let mut both = previous.into_iter().chain([input]);
-    let has_failover = both.any(|own| own.gateway.failover.is_some());
+    let has_failover = both.any(|version| version.gateway.failover.is_some());
     for backend in changed_backends(previous, input) {
         if let (BackendTarget::Service(used), true) = (&backend, has_failover) {
             update_offered(clusters, offered, input, used);
@@ -76,7 +76,7 @@ fn update_offered(
         let (used, service) = input
             .gateway
             .uses_of(used)
-            .find(|(_, own)| own.is_offered)?;
+            .find(|(_, backend)| backend.is_offered)?;
         let destination = &backends::destination(&BackendTarget::Service(used.clone()))?;
         let spec = spec(input, &name, destination, service_info(service), used.usage)?;
         // The cluster of the routes reports the same problems.
@@ -252,7 +252,7 @@ fn translate_service(
     let mut cluster = service::cluster(input, spec, service, &mut report);
     let is_external = cluster
         .as_ref()
-        .is_some_and(|own| matches!(own.upstream, ir::Upstream::External { .. }));
+        .is_some_and(|cluster| matches!(cluster.upstream, ir::Upstream::External { .. }));
     let mut endpoints =
         (!is_external).then(|| service::endpoints(input, spec.name, service, &mut report));
     if let Some(cluster) = &mut cluster {
@@ -264,7 +264,9 @@ fn translate_service(
         let parts = (cluster, endpoints.as_mut());
         failover::add_zones(input, (used, service), spec.name, parts, &mut report);
     }
-    let no_endpoints = endpoints.as_ref().and_then(|own| own.no_endpoints);
+    let no_endpoints = endpoints
+        .as_ref()
+        .and_then(|endpoints| endpoints.no_endpoints);
     let failure = no_endpoints.map(|reason| {
         let service = name::service(spec.destination).unwrap_or_default();
         let reason = format!("service '{service}': {reason}; {}", outcome(spec));

@@ -165,7 +165,8 @@ pub(super) fn add_zones(
         endpoints.endpoints.clear();
     }
     let priorities = zones.ready.iter();
-    let priorities = priorities.map(|own| (own.zone.to_string(), own.priority.min(MAX_PRIORITY)));
+    let priorities =
+        priorities.map(|remote| (remote.zone.to_string(), remote.priority.min(MAX_PRIORITY)));
     endpoints.endpoints.extend(remote);
     endpoints.endpoints.sort_unstable();
     endpoints.no_endpoints = None;
@@ -283,7 +284,10 @@ const fn is_http(used: &ServicePortUse) -> bool {
 
 /// Returns whether the only endpoints of a Service port are shutting down.
 fn is_terminating(service: &ResolvedService) -> bool {
-    service.endpoints.iter().any(|own| own.is_terminating)
+    service
+        .endpoints
+        .iter()
+        .any(|endpoint| endpoint.is_terminating)
 }
 
 fn remote_endpoints(
@@ -360,10 +364,10 @@ pub(super) fn confine(input: ApiInput<'_>, service: &str, parts: &mut ClusterPar
     let (Some(failover), Some(all)) = (failover, &mut parts.endpoints) else {
         return;
     };
-    let own = &*input.view.upstreams.zone;
+    let local_zone = &*input.view.upstreams.zone;
     all.endpoints.retain(|endpoint| {
         let zone = endpoint.zone();
-        zone.is_none_or(|zone| zone == own || failover.targets.contains(zone))
+        zone.is_none_or(|zone| zone == local_zone || failover.targets.contains(zone))
     });
     if all.endpoints.is_empty() && all.no_endpoints.is_none() {
         let reason = "only zones that the GlobalTrafficPolicy does not list have instances";
@@ -391,7 +395,7 @@ pub(super) fn retry(failover: &ResolvedFailover, retry: Option<ir::Retry>) -> ir
         options: ir::RetryOptions::default(),
     });
     for condition in ir::Retry::UNSENT_CONDITIONS {
-        if !retry.retry_on.iter().any(|own| own == condition) {
+        if !retry.retry_on.iter().any(|existing| existing == condition) {
             retry.retry_on.push(condition.to_owned());
         }
     }

@@ -88,7 +88,7 @@ impl HttpTables {
             mesh: view.upstreams.mesh.clone(),
             externals: view.upstreams.externals.clone(),
             egresses: view.upstreams.egresses.clone(),
-            failover: super::failover::sending(view).map(|own| own.source.clone()),
+            failover: super::failover::sending(view).map(|failover| failover.source.clone()),
         });
         if self.shared != shared {
             self.shared = shared;
@@ -116,10 +116,13 @@ impl HttpTables {
                 defaults: chain.chain.client.route_defaults.as_deref(),
                 table: &chain.table,
             };
-            let secure = chain.listeners.iter().find(|own| own.protocol.is_tls());
+            let secure = chain
+                .listeners
+                .iter()
+                .find(|listener| listener.protocol.is_tls());
             let mut table = routing.table(&chain.table, view);
             // A chain with one exact hostname has nothing to split.
-            table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
+            table.set_split(secure.is_none_or(|listener| listener.hostname.starts_with('*')));
             let mut hosts = previous.remove(&chain.table).unwrap_or_default();
             if let Some(members) = chain.members {
                 hosts.update_members(&mut table, chain.chain, members, &outdated, context);
@@ -152,7 +155,7 @@ impl<'a> TlsPort<'a> {
         let mut listed: BTreeMap<_, _> = listeners
             .iter()
             .copied()
-            .map(|own| (own.hostname.clone(), Some(&own.source)))
+            .map(|listener| (listener.hostname.clone(), Some(&listener.source)))
             .collect();
         let labels = |name: &str| name.split('.').filter(|label| *label != "*").count();
         while listed.len() > limit {
@@ -171,16 +174,16 @@ impl<'a> TlsPort<'a> {
 
     /// Returns the hostnames that get 421 on the chain of `own`, because another listener serves them
     /// (`Listener.hostname`). Other hosts that `own` does not serve get 404.
-    fn misdirected_hosts(&self, own: &ResolvedListener) -> BTreeMap<Arc<str>, Source> {
+    fn misdirected_hosts(&self, listener: &ResolvedListener) -> BTreeMap<Arc<str>, Source> {
         let mut hosts: BTreeMap<_, _> = self
             .listed
             .iter()
-            .filter(|(name, _)| !covers(&own.hostname, name))
-            .map(|(name, source)| (name.clone(), source.unwrap_or(&own.source).clone()))
+            .filter(|(name, _)| !covers(&listener.hostname, name))
+            .map(|(name, source)| (name.clone(), source.unwrap_or(&listener.source).clone()))
             .collect();
-        if own.hostname.starts_with('*') {
+        if listener.hostname.starts_with('*') {
             let narrower = self.listeners.iter().filter(|other| {
-                other.hostname != own.hostname && covers(&own.hostname, &other.hostname)
+                other.hostname != listener.hostname && covers(&listener.hostname, &other.hostname)
             });
             hosts.extend(narrower.map(|other| (other.hostname.clone(), other.source.clone())));
         }

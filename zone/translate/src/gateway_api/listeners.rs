@@ -131,7 +131,10 @@ impl TranslatedPorts {
         apply_policies(input, &name, listeners, &mut chains, report);
         if is_udp(first) {
             edge::report_udp(&first.policies, &name, report);
-        } else if listeners.iter().any(|(_, own)| !own.policies.is_empty()) {
+        } else if listeners
+            .iter()
+            .any(|(_, listener)| !listener.policies.is_empty())
+        {
             let has_udp = input
                 .gateway
                 .listeners
@@ -140,11 +143,11 @@ impl TranslatedPorts {
             let clients = PortClients::new(
                 first.port,
                 has_udp,
-                listeners.iter().map(|(_, own)| &*own.policies),
+                listeners.iter().map(|(_, listener)| &*listener.policies),
             );
             let by_source: BTreeMap<_, _> = listeners
                 .iter()
-                .map(|(_, own)| (&own.source, &*own.policies))
+                .map(|(_, listener)| (&listener.source, &*listener.policies))
                 .collect();
             for chain in &mut chains {
                 let served: Vec<_> = match first.protocol {

@@ -122,15 +122,15 @@ pub(super) fn endpoints(
         local_addresses: &upstreams.local_addresses,
         cluster,
     };
-    let endpoints = service.endpoints.iter().filter_map(|own| {
-        let has_sidecar = own.mesh.as_deref() == Some(&*upstreams.mesh.name);
+    let endpoints = service.endpoints.iter().filter_map(|endpoint| {
+        let has_sidecar = endpoint.mesh.as_deref() == Some(&*upstreams.mesh.name);
         let tag = has_sidecar.then_some((ir::Endpoint::SIDECAR_TAG, "true"));
-        let terminating = own
+        let terminating = endpoint
             .is_terminating
             .then_some((ir::Endpoint::TERMINATING_TAG, "true"));
         let endpoint = ir::Endpoint {
-            host: own.address.to_string(),
-            port: own.port,
+            host: endpoint.address.to_string(),
+            port: endpoint.port,
             weight: 1,
             tags: tag.into_iter().chain(terminating).collect(),
             source: service.source.clone(),
@@ -173,7 +173,10 @@ pub(super) fn udp_endpoints(
         return sorted(Vec::new(), "no UDPRoute is attached to the listener");
     };
     let backends = stream::backends_of(route);
-    let total: u64 = backends.iter().map(|own| u64::from(own.weight)).sum();
+    let total: u64 = backends
+        .iter()
+        .map(|backend| u64::from(backend.weight))
+        .sum();
     let mut merged: BTreeMap<(String, u32), ir::Endpoint> = BTreeMap::new();
     let mut has_endpoints = false;
     for backend in backends {

@@ -75,12 +75,13 @@ pub(super) fn tls<'a>(
     let mut claims: Vec<_> = routes
         .flat_map(|route| {
             let hostnames = route.hostnames_on(&listener.hostname);
-            hostnames.map(move |(served, own)| (&**served, &**own, &**route))
+            hostnames.map(move |(served, declared)| (&**served, &**declared, &**route))
         })
         .filter(|(served, ..)| best_match(served, port_hostnames) == Some(&*listener.hostname))
         .collect();
-    claims
-        .sort_by_cached_key(|&(served, own, route)| (served, specificity(own), route.precedence()));
+    claims.sort_by_cached_key(|&(served, declared, route)| {
+        (served, specificity(declared), route.precedence())
+    });
     let mut traffic = BTreeMap::new();
     for rivals in claims.chunk_by(|left, right| left.0 == right.0) {
         let (served, _, winner) = rivals[0];
@@ -163,18 +164,18 @@ fn forward(
         Ok(addresses) => addresses,
         Err(reason) => return Traffic::Closed(reason),
     };
-    let weighted = resolved.iter().map(|own| {
-        let field = format!("spec.rules[0].backendRefs[{}]", own.index);
-        let target = backends::target(input.view, &own.target);
-        (route.resource.field(field), target, own.weight)
+    let weighted = resolved.iter().map(|backend| {
+        let field = format!("spec.rules[0].backendRefs[{}]", backend.index);
+        let target = backends::target(input.view, &backend.target);
+        (route.resource.field(field), target, backend.weight)
     });
     let destinations: Vec<_> = resolved
         .iter()
-        .filter_map(|own| backends::destination(&own.target))
+        .filter_map(|backend| backends::destination(&backend.target))
         .collect();
-    let own = input.api.policies_of([listener]);
+    let listener_policies = input.api.policies_of([listener]);
     let (max_connect_attempts, idle_timeout) =
-        policies::tcp(destinations.iter().map(|tags| (tags, &*own)));
+        policies::tcp(destinations.iter().map(|tags| (tags, &*listener_policies)));
     Traffic::Tcp(ir::TcpRoute {
         backends: backend::merge(weighted),
         addresses,

@@ -131,7 +131,7 @@ pub(crate) fn report_listener_policies(
     let listeners = view
         .listeners
         .iter()
-        .map(|own| (&*own.spec, &own.tags, &own.policies));
+        .map(|listener| (&*listener.spec, &listener.tags, &listener.policies));
     let listeners = listeners.chain(of_api);
     let logs: Vec<_> = listeners
         .clone()

@@ -67,7 +67,9 @@ pub(crate) fn report_route(
         for (n, name) in hostnames(item).into_iter().enumerate() {
             let field = format!("spec.to[{i}].hostnames[{n}]");
             match name {
-                Some(name) if served.iter().any(|own| overlaps(own, &name)) => any_matched = true,
+                Some(name) if served.iter().any(|hostname| overlaps(hostname, &name)) => {
+                    any_matched = true
+                }
                 Some(name) => unmatched.push((field, name)),
                 None => {
                     let reason = "is ignored: must be a DNS name, optionally prefixed with '*.'";

@@ -31,8 +31,9 @@ pub(crate) fn add<'a>(
     let mut hosts = hosts;
     for (listener, rules) in selected {
         let domains = rules.hostnames();
-        let own = domains.filter(|domain| owner(domain).is_some_and(|o| o.index == listener.index));
-        hosts.extend(own.map(|domain| Host {
+        let of_listener =
+            domains.filter(|domain| owner(domain).is_some_and(|o| o.index == listener.index));
+        hosts.extend(of_listener.map(|domain| Host {
             hostname: domain.to_owned(),
             listener,
             routes: Vec::new(),

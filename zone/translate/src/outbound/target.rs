@@ -160,10 +160,12 @@ impl OutboundTarget {
         let variant = Tags::from([(POD_VARIANT.to_owned(), protocol.as_str().to_owned())]);
         let rules = self.rules.iter_mut().map(|rule| &mut rule.destinations);
         for destinations in rules.chain([&mut self.default_destinations]) {
-            let own = destinations.extract_if(.., |destination| {
+            let same_service = destinations.extract_if(.., |destination| {
                 destination.mesh.is_none() && destination.service() == outbound.service
             });
-            let weight = own.map(|own| own.weight).reduce(u32::saturating_add);
+            let weight = same_service
+                .map(|destination| destination.weight)
+                .reduce(u32::saturating_add);
             destinations.extend(weight.map(|weight| WeightedDestination {
                 cluster: Arc::from(name::cluster(outbound.service, outbound.tags, &variant)),
                 destination: outbound.tags.clone(),

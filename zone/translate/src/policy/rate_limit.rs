@@ -87,7 +87,9 @@ pub(super) fn for_route(
 pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
     let listeners = view.listeners.iter().map(|listener| &listener.policies);
     let all = listeners.chain(view.api.iter().map(|api| &api.policies));
-    let candidates = all.clone().flat_map(|own| own.of_kind::<RateLimit>());
+    let candidates = all
+        .clone()
+        .flat_map(|matched| matched.of_kind::<RateLimit>());
     let by_age: BTreeMap<_, _> = candidates
         .map(|candidate| candidate.policy)
         .map(|policy| ((policy.created, &policy.key.name), policy))
@@ -95,11 +97,11 @@ pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
     let policies = by_age.into_values();
     let single = view.api.iter().flat_map(|api| {
         let listeners = api.gateway.listeners.of_gateway();
-        let own = listeners.map(|listener| api.policies_of([listener]));
-        own.filter(|own| !Arc::ptr_eq(own, &api.policies))
+        let per_listener = listeners.map(|listener| api.policies_of([listener]));
+        per_listener.filter(|policies| !Arc::ptr_eq(policies, &api.policies))
     });
     let merged = all.cloned().chain(single);
-    let merged = merged.flat_map(|own| mesh::candidates(&own.matched));
+    let merged = merged.flat_map(|policies| mesh::candidates(&policies.matched));
     let mut names = BTreeSet::new();
     policies
         .filter_map(|policy| legacy::translate(policy).ok()?)

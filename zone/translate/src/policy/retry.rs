@@ -24,8 +24,8 @@ pub(super) fn for_route(
     context: &PolicyContext<'_>,
     report: &mut Diagnostics,
 ) -> Option<ir::Retry> {
-    let own = context.rule.and_then(|rule| rule.retry.clone());
-    let mut retry = own
+    let of_rule = context.rule.and_then(|rule| rule.retry.clone());
+    let mut retry = of_rule
         .or_else(|| from_policies(context, report))
         .filter(|retry| retry.retries != Some(0))?;
     retry.zone_failover = load_balancer::needs_zone_failover(context);
@@ -42,8 +42,9 @@ pub(super) fn for_route(
 }
 
 fn from_policies(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Option<ir::Retry> {
-    let mut own = context.own_layers::<MeshRetry>();
-    let has_own_grpc = context.protocol() == Protocol::Grpc && own.any(|layer| layer.sets("grpc"));
+    let mut layers = context.own_layers::<MeshRetry>();
+    let has_own_grpc =
+        context.protocol() == Protocol::Grpc && layers.any(|layer| layer.sets("grpc"));
     let (legacy_protocol, mesh_protocol) = match context.scope {
         PolicyScope::Listener { .. } if has_own_grpc => (Some(Protocol::Grpc), Protocol::Grpc),
         // As in Kuma, a gateway uses the `http` section of a MeshRetry for all requests.

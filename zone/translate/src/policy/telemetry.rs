@@ -93,8 +93,8 @@ impl<'a> TelemetryProxy<'a> {
 
     /// Fails if the proxy itself listens on `endpoint`.
     pub(super) fn check_not_own(&self, endpoint: &CollectorEndpoint) -> Result<(), String> {
-        let own = &self.local_addresses;
-        if own.is_own_listener(&endpoint.host, endpoint.port.into()) {
+        let addresses = &self.local_addresses;
+        if addresses.is_own_listener(&endpoint.host, endpoint.port.into()) {
             return Err(format!("{endpoint} {}", LoopReason::OwnListener.reason()));
         }
         Ok(())

@@ -44,10 +44,10 @@ pub(super) struct InboundTimeouts {
 
 /// Returns the timeouts of a route. One without backends has only the rule's own.
 pub(super) fn for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -> RouteTimeouts {
-    let own = context.rule.and_then(|rule| rule.request_timeout.clone());
+    let rule_timeout = context.rule.and_then(|rule| rule.request_timeout.clone());
     if context.backends.is_empty() {
         return RouteTimeouts {
-            request: own,
+            request: rule_timeout,
             stream_idle: None,
         };
     }
@@ -62,10 +62,13 @@ pub(super) fn for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -
     }
     let mut stream_idle = mesh.stream_idle.unwrap_or(legacy.stream_idle);
     // A rule has no field for the idle timeout, which must not end its requests sooner.
-    if let Some(own) = own.as_ref().filter(|own| ends_sooner(&stream_idle, own)) {
-        stream_idle.clone_from(own);
+    if let Some(timeout) = rule_timeout
+        .as_ref()
+        .filter(|timeout| ends_sooner(&stream_idle, timeout))
+    {
+        stream_idle.clone_from(timeout);
     }
-    let request = own.or(mesh.request).unwrap_or(legacy.request);
+    let request = rule_timeout.or(mesh.request).unwrap_or(legacy.request);
     report_shorter_idle_timeout(&request, &stream_idle, context.xds_name, report);
     RouteTimeouts {
         request: Some(request),

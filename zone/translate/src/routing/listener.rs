@@ -136,9 +136,9 @@ impl CachedListener {
             };
             let is_grpc = |cluster: &str| {
                 let mut references = translated.clusters.iter().map(|(_, reference)| reference);
-                references.any(|own| {
-                    *own.cluster == *cluster
-                        && destination_info(&view.upstreams, own.destination).protocol
+                references.any(|reference| {
+                    *reference.cluster == *cluster
+                        && destination_info(&view.upstreams, reference.destination).protocol
                             == Protocol::Grpc
                 })
             };

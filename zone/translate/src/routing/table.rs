@@ -189,7 +189,8 @@ impl TableBuilder<'_> {
         node.guards = edge::guard::for_host(node, &rules);
         let is_drained = self.view.drain.is_some();
         let policy = settings.edge.global_traffic();
-        node.health = policy.map(|own| Arc::new(edge::health::endpoint(own, is_drained, node)));
+        node.health =
+            policy.map(|policy| Arc::new(edge::health::endpoint(policy, is_drained, node)));
         let mut found = warnings::find(node, settings.secure, settings.port, self.name, source);
         edge::report_login_conflicts(node, self.name, &mut found);
         table.warnings.set(domain.into(), found);
@@ -318,7 +319,8 @@ impl CachedTable {
     /// Returns the health endpoints of all hosts. Without a policy, it looks at none of them.
     pub(super) fn health_endpoints(&self) -> impl Iterator<Item = &Arc<ir::HealthEndpoint>> {
         let mut listeners = self.listeners.values();
-        let has_policy = listeners.any(|own| own.settings.edge.global_traffic().is_some());
+        let has_policy =
+            listeners.any(|listener| listener.settings.edge.global_traffic().is_some());
         let maps = [&self.nodes.exact, &self.nodes.wildcards].into_iter();
         let hosts = maps
             .filter(move |_| has_policy)

@@ -174,7 +174,7 @@ fn external(
 /// Adds a permission that the clients of `chain` must pass. Only the first rules can answer with 403;
 /// other permissions close the connection.
 fn require(permission: ir::Permission, chain: &mut ir::InboundChain) {
-    if let ir::Permission::Rules(own) = &permission
+    if let ir::Permission::Rules(current) = &permission
         && chain.is_http()
     {
         chain.authorizes_requests = true;
@@ -182,8 +182,8 @@ fn require(permission: ir::Permission, chain: &mut ir::InboundChain) {
             .request_permission
             .get_or_insert_with(|| permission.clone());
         let decision = |rule: &ir::AccessRule| (rule.action, rule.client.clone());
-        let own = own.rules.iter().map(decision);
-        if matches!(first, ir::Permission::Rules(first) if own.eq(first.rules.iter().map(decision)))
+        let decisions = current.rules.iter().map(decision);
+        if matches!(first, ir::Permission::Rules(first) if decisions.eq(first.rules.iter().map(decision)))
         {
             return;
         }

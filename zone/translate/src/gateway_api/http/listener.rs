@@ -223,7 +223,7 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
         TranslatedRoute {
             matches: route
                 .hostnames_on(self.hostname)
-                .flat_map(|(_, own)| matches(route, &rules, own))
+                .flat_map(|(_, hostname)| matches(route, &rules, hostname))
                 .collect(),
             clusters: Vec::new(),
         }
@@ -255,16 +255,16 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
         route
             .hostnames_on(self.hostname)
             .enumerate()
-            .filter(|(_, (_, own))| covers(own, domain))
-            .min_by_key(|&(_, (_, own))| specificity(own))
+            .filter(|(_, (_, hostname))| covers(hostname, domain))
+            .min_by_key(|&(_, (_, hostname))| specificity(hostname))
             .map_or(&[], |(index, _)| &matches[index * count..][..count])
     }
 
     /// Warns only about the routes that name the host, because a narrower route is meant to take a
     /// broader one's requests.
     fn warns_on(&self, domain: &str, route: &ir::Route) -> bool {
-        let own = self.routes.by_hostname.get(domain);
-        own.is_some_and(|routes| position(routes, &route.id.resource).is_ok())
+        let routes = self.routes.by_hostname.get(domain);
+        routes.is_some_and(|routes| position(routes, &route.id.resource).is_ok())
     }
 
     fn redirect_loop_warning(&self) -> String {

@@ -161,7 +161,7 @@ fn distribute_edits(rule: &ResolvedRule) -> (BackendEdits, Vec<Option<Arc<Backen
         response: followed_by(&rule.response, &backend.response),
     };
     let mut edits: Vec<_> = rule.backends.iter().map(combined).collect();
-    if edits.iter().all(|own| *own == edits[0]) {
+    if edits.iter().all(|other| *other == edits[0]) {
         let none = vec![None; edits.len()];
         return (edits.pop().unwrap_or_default(), none);
     }

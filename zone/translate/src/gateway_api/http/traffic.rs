@@ -34,7 +34,7 @@ pub(super) fn translate(
         let section = &*policy.target.section_name;
         section.is_empty() || rule.name.as_deref() == Some(section)
     });
-    let own = RuleValues {
+    let rule_values = RuleValues {
         policies: policies.cloned().collect(),
         request_timeout: total_timeout(rule).map(|(field, timeout)| Sourced {
             value: duration(timeout),
@@ -64,7 +64,7 @@ pub(super) fn translate(
         scope: scope(context),
         backends: &targets.collect::<Vec<_>>(),
         routes: &[],
-        rule: Some(&own),
+        rule: Some(&rule_values),
         xds_name: context.table,
     };
     let mut traffic = route::translate(&context, report);

@@ -46,13 +46,13 @@ pub fn outbound(
     let common = logs_of(&[]);
     let mut all = common.clone();
     for (index, rule) in http_rules.into_iter().flatten().enumerate() {
-        let own = logs_of(&rule.routes);
-        if own != common {
+        let rule_logs = logs_of(&rule.routes);
+        if rule_logs != common {
             for log in all.iter_mut().take(common.len()) {
                 log.conditions.push(LogCondition::NotRule(index));
             }
             let conditions = || vec![LogCondition::Rule(index)];
-            all.extend(own.into_iter().map(|log| ir::AccessLog {
+            all.extend(rule_logs.into_iter().map(|log| ir::AccessLog {
                 conditions: conditions(),
                 ..log
             }));

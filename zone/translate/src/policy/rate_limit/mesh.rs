@@ -84,8 +84,8 @@ pub(super) fn route(
     report: &mut Diagnostics,
 ) -> Option<ir::RateLimit> {
     let (matched, xds_name) = (context.matched(), context.xds_name);
-    let own = context.merged::<MeshRateLimit>(report)?;
-    let limit = requests(&own, xds_name, report);
+    let merged = context.merged::<MeshRateLimit>(report)?;
+    let limit = requests(&merged, xds_name, report);
     if context.routes.is_empty() && context.own_layers::<MeshRateLimit>().next().is_none() {
         return limit;
     }
@@ -95,10 +95,10 @@ pub(super) fn route(
     let (Some(limit), Some(ceiling)) = (&limit, requests(&common, xds_name, report)) else {
         return limit.or_else(|| requests(&common, xds_name, report));
     };
-    let (author, owner) = (own.origin(RATE).policy, common.origin(RATE).policy);
+    let (author, owner) = (merged.origin(RATE).policy, common.origin(RATE).policy);
     let may_raise = author.role == PolicyRole::System
         || author.identity.namespace() == owner.identity.namespace();
-    if may_raise || !is_faster(&own, &common) {
+    if may_raise || !is_faster(&merged, &common) {
         return Some(limit.clone());
     }
     let location = DiagnosticLocation {

@@ -39,13 +39,18 @@ pub(super) fn for_route(
             let has_conditions = http.retry_on.is_some()
                 || http.retriable_request_headers.is_some()
                 || http.retriable_response_headers.is_some();
-            let own = for_http(http, sources(merged, "http"));
-            Some(inherit(own, &http.attempts, has_conditions, base))
+            let retry = for_http(http, sources(merged, "http"));
+            Some(inherit(retry, &http.attempts, has_conditions, base))
         }
         Protocol::Grpc => {
             let grpc = merged.conf.grpc.as_ref()?;
-            let own = for_grpc(grpc, sources(merged, "grpc"));
-            Some(inherit(own, &grpc.attempts, grpc.retry_on.is_some(), base))
+            let retry = for_grpc(grpc, sources(merged, "grpc"));
+            Some(inherit(
+                retry,
+                &grpc.attempts,
+                grpc.retry_on.is_some(),
+                base,
+            ))
         }
         Protocol::Tcp | Protocol::Kafka => None,
     }
@@ -54,28 +59,28 @@ pub(super) fn for_route(
 /// Takes what a section omits from `base`. `has_conditions` is whether the section says which
 /// requests or responses are retried.
 fn inherit(
-    mut own: ir::Retry,
+    mut retry: ir::Retry,
     attempts: &MeshRetryAttempts,
     has_conditions: bool,
     base: Option<&ir::Retry>,
 ) -> ir::Retry {
     let Some(base) = base else {
-        return own;
+        return retry;
     };
-    own.sources.extend_from_slice(&base.sources);
-    own.retries = own.retries.or(base.retries);
-    own.back_off = own.back_off.or(base.back_off);
+    retry.sources.extend_from_slice(&base.sources);
+    retry.retries = retry.retries.or(base.retries);
+    retry.back_off = retry.back_off.or(base.back_off);
     // An explicit zero disables the timeout.
     if attempts.per_try_timeout.is_none() {
-        own.per_try_timeout = base.per_try_timeout;
+        retry.per_try_timeout = base.per_try_timeout;
     }
     if !has_conditions {
-        own.retry_on.clone_from(&base.retry_on);
-        own.safe_methods = base.safe_methods;
-        own.status_codes.clone_from(&base.status_codes);
-        own.methods.clone_from(&base.methods);
+        retry.retry_on.clone_from(&base.retry_on);
+        retry.safe_methods = base.safe_methods;
+        retry.status_codes.clone_from(&base.status_codes);
+        retry.methods.clone_from(&base.methods);
     }
-    own
+    retry
 }
 
 /// Returns the number of connection attempts if the policies set one.
