@@ -54,8 +54,8 @@ pub fn render_sidecar(
 ) -> Rendered {
     let outbounds = RenderedOutbounds::new(view, features);
     let records = dns_table::records(view, features);
-    let own = OwnResources::new(view, identity, features, &records, &outbounds.cache);
-    own.with_outbounds(view, &outbounds, &outbounds.snapshot)
+    let resources = OwnResources::new(view, identity, features, &records, &outbounds.cache);
+    resources.with_outbounds(view, &outbounds, &outbounds.snapshot)
 }
 
 /// Everything in a sidecar's configuration except its outbounds, which replicas share.
@@ -142,19 +142,22 @@ fn remove_own_addresses(
     let Some(client) = &view.outbound else {
         return;
     };
-    let own = view.proxy.own_ips().into_iter().flat_map(|ip| {
+    let at_own_ips = view.proxy.own_ips().into_iter().flat_map(|ip| {
         let ports = SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX);
         client.addresses.range(ports)
     });
     let mut removed_users = Vec::new();
-    for outbound in own.filter_map(|(address, _)| AddressOutbound::find(view, *address)) {
+    for outbound in at_own_ips.filter_map(|(address, _)| AddressOutbound::find(view, *address)) {
         let name = outbound.served().listener_name();
         let Some(listener) = snapshot.remove(TypeUrl::Listener, &name) else {
             continue;
         };
         for name in &listener.routes {
             removed_users.push(name.clone());
-            let removed = removed_users.iter().filter(|own| *own == name).count();
+            let removed = removed_users
+                .iter()
+                .filter(|routes| *routes == name)
+                .count();
             let users = outbounds.route_users.get(name);
             if users.is_none_or(|users| *users == removed) {
                 snapshot.remove(TypeUrl::Route, name);

@@ -30,7 +30,7 @@ pub(super) fn keep_enforced(
     let slots = Vec::from_iter(
         generated
             .of_type(TypeUrl::ExtensionConfig)
-            .filter(|own| slot::is_slot(&own.name)),
+            .filter(|slot| slot::is_slot(&slot.name)),
     );
     if slots.is_empty() {
         return;
@@ -60,21 +60,21 @@ pub(super) fn keep_enforced(
             );
         }
     }
-    for own in slots {
+    for slot in slots {
         let is_changed = patched
-            .get(TypeUrl::ExtensionConfig, &own.name)
-            .is_none_or(|now| now.version != own.version);
+            .get(TypeUrl::ExtensionConfig, &slot.name)
+            .is_none_or(|now| now.version != slot.version);
         let is_used = |listener: &Arc<XdsResource>| {
-            listener.extensions.iter().any(|name| **name == *own.name)
+            listener.extensions.iter().any(|name| **name == *slot.name)
         };
         if is_changed && patched.of_type(TypeUrl::Listener).any(is_used) {
-            patched.upsert(TypeUrl::ExtensionConfig, own.clone());
-            restored.insert(own.name.clone());
+            patched.upsert(TypeUrl::ExtensionConfig, slot.clone());
+            restored.insert(slot.name.clone());
         }
-        if restored.contains(&own.name) && !own.filters.is_empty() {
+        if restored.contains(&slot.name) && !slot.filters.is_empty() {
             let reason = format!(
                 "cannot remove or change the HTTP filter {}, which enforces the edge policies: delete those instead, or narrow the 'match'",
-                own.name
+                slot.name
             );
             report.note(location, &*source.field, reason);
         }
@@ -101,12 +101,16 @@ fn restore_filters(manager: &mut HttpConnectionManager, generated: &XdsSnapshot)
         return Vec::new();
     };
     let mut slots = slot_filters(&rds.route_config_name);
-    slots.retain(|own| generated.get(TypeUrl::ExtensionConfig, &own.name).is_some());
-    let names: Vec<_> = slots.iter().map(|own| own.name.clone()).collect();
+    slots.retain(|slot| {
+        generated
+            .get(TypeUrl::ExtensionConfig, &slot.name)
+            .is_some()
+    });
+    let names: Vec<_> = slots.iter().map(|slot| slot.name.clone()).collect();
     if manager
         .http_filters
         .iter()
-        .filter(|own| names.contains(&own.name))
+        .filter(|slot| names.contains(&slot.name))
         .eq(&slots)
     {
         return Vec::new();

@@ -390,10 +390,15 @@ fn replace_listener(
     before: Option<XdsResource>,
     after: Option<XdsResource>,
 ) {
-    if let Some(name) = after.as_ref().and_then(|own| own.shared_routes.clone()) {
+    if let Some(name) = after
+        .as_ref()
+        .and_then(|outbound| outbound.shared_routes.clone())
+    {
         *route_users.entry(name).or_default() += 1;
     }
-    if let Some(name) = before.as_ref().and_then(|own| own.shared_routes.as_ref())
+    if let Some(name) = before
+        .as_ref()
+        .and_then(|outbound| outbound.shared_routes.as_ref())
         && let Some(count) = route_users.remove(name).filter(|count| *count > 1)
     {
         route_users.insert(name.clone(), count - 1);

@@ -81,27 +81,29 @@ impl SidecarRenderer {
                 && last.view.matched == view.matched
                 && view.changes_since(&last.view).is_some()
         });
-        let mut own = last.map(|last| last.own).unwrap_or_else(|| {
+        let mut own_resources = last.map(|last| last.own).unwrap_or_else(|| {
             let (identity, features) = (inputs.identity.as_deref(), &inputs.features);
-            let mut own = OwnResources::new(&view, identity, features, &Records::new(), cache);
-            own.snapshot = interner.intern_snapshot(&split_sidecar_listeners(&own.snapshot));
-            own
+            let mut resources =
+                OwnResources::new(&view, identity, features, &Records::new(), cache);
+            resources.snapshot =
+                interner.intern_snapshot(&split_sidecar_listeners(&resources.snapshot));
+            resources
         });
         if let Some(table) = &dns_table {
             // Replaces the empty or previous table.
             let (type_url, resource) = lock(table).resource.clone();
-            own.snapshot.insert(type_url, resource);
+            own_resources.snapshot.insert(type_url, resource);
         }
         let untagged = &outbounds.rendered;
         let rendered = match &routes {
-            Some(routes) => own.with_outbounds(&view, untagged, &lock(routes).tagged),
-            None => own.with_outbounds(&view, untagged, &untagged.snapshot),
+            Some(routes) => own_resources.with_outbounds(&view, untagged, &lock(routes).tagged),
+            None => own_resources.with_outbounds(&view, untagged, &untagged.snapshot),
         };
         drop(outbounds);
         self.last = Some(Box::new(CachedSidecar {
             view,
             inputs,
-            own,
+            own: own_resources,
             _shared: (shared_outbounds, dns_table),
             _routes: routes,
         }));

@@ -160,7 +160,7 @@ impl SharedSidecarState {
 /// Returns the parts of a proxy that its outbounds depend on, which are equal for replicas. With
 /// `client`, only the namespace and the tags that its policies select are left of the workload.
 fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy {
-    let mut own = proxy.spec.networking.clone().unwrap_or_default();
+    let mut networking = proxy.spec.networking.clone().unwrap_or_default();
     let reduce = |mut tags: Tags| match client {
         None => tags,
         Some(client) => {
@@ -170,17 +170,20 @@ fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy
             selected
         }
     };
-    if let Some(gateway) = &mut own.gateway {
+    if let Some(gateway) = &mut networking.gateway {
         gateway.tags = reduce(std::mem::take(&mut gateway.tags));
     }
     let address = if proxy.local_addresses().loopback {
-        own.address
-    } else if own.address.contains(':') {
+        networking.address
+    } else if networking.address.contains(':') {
         Ipv6Addr::UNSPECIFIED.to_string()
     } else {
         Ipv4Addr::UNSPECIFIED.to_string()
     };
-    let tag_sets = own.inbound.into_iter().map(|inbound| reduce(inbound.tags));
+    let tag_sets = networking
+        .inbound
+        .into_iter()
+        .map(|inbound| reduce(inbound.tags));
     let inbounds = BTreeSet::from_iter(tag_sets)
         .into_iter()
         .map(|tags| Inbound {
@@ -191,7 +194,7 @@ fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy
         address,
         advertised_address: String::new(),
         inbound: inbounds.collect(),
-        ..own
+        ..networking
     };
     let mut template = unnamed(proxy, networking);
     let labels = WORKLOAD_LABELS.map(|key| Some((key, proxy.identity.labels.get(key)?)));

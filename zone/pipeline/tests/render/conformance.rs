@@ -52,7 +52,7 @@ fn without_edge_policies(actual: &mut Value) {
             let config = filter["typedConfig"].as_object_mut().unwrap();
             config.remove("earlyHeaderMutationExtensions");
             if let Some(Value::Array(filters)) = config.get_mut("httpFilters") {
-                filters.retain(|own| !slot::is_slot(own["name"].as_str().unwrap()));
+                filters.retain(|filter| !slot::is_slot(filter["name"].as_str().unwrap()));
             }
         }
     }

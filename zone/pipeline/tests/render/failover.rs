@@ -113,7 +113,8 @@ impl Zone {
         let parse = |(is_added, text): &(bool, String)| {
             let (resources, unknown) = parse_resources(&text.replace("$IP", "10.1.0.1"));
             assert!(unknown.is_empty(), "{unknown:?}");
-            let all = changes(&resources).map(|(key, own)| (key, own.filter(|_| *is_added)));
+            let all =
+                changes(&resources).map(|(key, resource)| (key, resource.filter(|_| *is_added)));
             Vec::from_iter(all)
         };
         let step = (is_added, text.to_owned());
@@ -138,9 +139,9 @@ impl Zone {
         let gateway = self.ir();
         let name = format!("{route}.ns_global");
         let mut backends = gateway.backends();
-        let backend = backends.find(|own| *own.source.resource.name == *name);
+        let backend = backends.find(|backend| *backend.source.resource.name == *name);
         let all = &gateway.endpoints[backend.unwrap().target.cluster()];
-        let entries = all.endpoints.iter().map(|own| match own.zone() {
+        let entries = all.endpoints.iter().map(|endpoint| match endpoint.zone() {
             Some(zone) => format!(
                 "{zone}={}",
                 all.localities.as_ref().unwrap().priorities[zone]
@@ -158,8 +159,8 @@ impl Zone {
 
     fn fault(&self) -> String {
         let fault = self.condition("GlobalTrafficPolicy", "edge", FAILOVER);
-        fault.map_or_else(String::new, |own| {
-            format!("{}: {}", own.reason, own.message)
+        fault.map_or_else(String::new, |condition| {
+            format!("{}: {}", condition.reason, condition.message)
         })
     }
 
@@ -315,7 +316,10 @@ fn port_offers_only_services_of_routes_with_only_local_endpoints() {
     );
     for cluster in gateway.failover_port.unwrap().clusters.values() {
         let endpoints = &gateway.endpoints[cluster].endpoints;
-        assert_eq!(Vec::from_iter(endpoints.iter().map(|own| own.port)), [7000]);
+        assert_eq!(
+            Vec::from_iter(endpoints.iter().map(|endpoint| endpoint.port)),
+            [7000]
+        );
     }
     zone.change(false, &route("app", "app", ""));
     assert!(zone.offered().is_empty());
@@ -330,7 +334,7 @@ fn own_route_of_zone_neither_fails_over_nor_is_offered() {
     zone.put("type: HTTPRoute\nname: own.ns\nspec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}, {name: remote, port: 80}]}]}");
     let gateway = zone.ir();
     let endpoints = gateway.endpoints.values().flat_map(|all| &all.endpoints);
-    let ports = BTreeSet::from_iter(endpoints.map(|own| own.port));
+    let ports = BTreeSet::from_iter(endpoints.map(|endpoint| endpoint.port));
     assert_eq!(ports, BTreeSet::from([7000]));
     assert!(zone.offered().is_empty());
 }

@@ -36,7 +36,7 @@ pub(crate) fn route(
 ) -> String {
     let backends: Vec<_> = backends
         .iter()
-        .map(|own| format!("{{port: 80, name: {own}}}"))
+        .map(|backend| format!("{{port: 80, name: {backend}}}"))
         .collect();
     let hostnames = match hosts {
         "" => String::new(),
@@ -53,7 +53,7 @@ pub(crate) fn route(
 pub(crate) fn service(name: &str, endpoints: &[&str]) -> String {
     let endpoints: Vec<_> = endpoints
         .iter()
-        .map(|own| format!("{{address: $IP, port: {own}}}"))
+        .map(|port| format!("{{address: $IP, port: {port}}}"))
         .collect();
     let port = format!("port: 80, endpoints: [{}]", endpoints.join(", "));
     format!(
@@ -155,7 +155,7 @@ impl Zone {
 fn differing_types(a: &XdsSnapshot, b: &XdsSnapshot) -> Vec<TypeUrl> {
     TypeUrl::ALL
         .into_iter()
-        .filter(|own| !a.of_type(*own).eq(b.of_type(*own)))
+        .filter(|type_url| !a.of_type(*type_url).eq(b.of_type(*type_url)))
         .collect()
 }
 

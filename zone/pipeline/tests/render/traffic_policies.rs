@@ -140,7 +140,7 @@ fn egress(documents: &[&str]) -> Rendered {
 /// Returns the only resource whose name contains `name`.
 fn resource(rendered: &Rendered, type_url: TypeUrl, name: &str) -> Value {
     let all = resources_as_json(&rendered.resources, type_url);
-    let found: Vec<_> = all.iter().filter(|(own, _)| own.contains(name)).collect();
+    let found: Vec<_> = all.iter().filter(|(key, _)| key.contains(name)).collect();
     assert_eq!(found.len(), 1, "{name} in {:?}", Vec::from_iter(all.keys()));
     found[0].1.clone()
 }
@@ -783,10 +783,10 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
     fn configuration(documents: &[&str]) -> BTreeMap<String, Value> {
         let shop = client("shop", "k8s.kuma.io/namespace: shop");
         let routed = client("routed", "k8s.kuma.io/namespace: shop, routed: 'yes'");
-        let own = client("own", "k8s.kuma.io/namespace: tenant");
+        let tenant_client = client("own", "k8s.kuma.io/namespace: tenant");
         let index = index(
             WITH_EGRESS,
-            &[&[SERVICES, &shop, &routed, &own], documents].concat(),
+            &[&[SERVICES, &shop, &routed, &tenant_client], documents].concat(),
         );
         let sidecars = ["shop", "routed", "own"].map(|name| {
             let view = index.sidecar(&id(name)).unwrap();
@@ -914,7 +914,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
 
     #[test]
     fn inbound_and_proxy_policies_change_only_own_proxies() {
-        let own = "to: [{targetRef: {kind: MeshService, name: app}}]";
+        let to_app = "to: [{targetRef: {kind: MeshService, name: app}}]";
         for (kind, rest) in [
             (
                 "MeshProxyPatch",
@@ -935,7 +935,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
             ),
         ] {
             for (role, spec) in [
-                ("producer", format!("{{{own}, {rest}}}")),
+                ("producer", format!("{{{to_app}, {rest}}}")),
                 ("workload-owner", format!("{{{rest}}}")),
             ] {
                 let changed = changed_by(kind, role, &spec);

@@ -79,7 +79,7 @@ impl Zone {
         let table = gateway.route_tables.values().next().unwrap();
         let endpoint = table.hosts[0].health.as_ref().unwrap();
         let condition = endpoint.condition("shop.example").unwrap();
-        endpoint.answer(condition, &gateway, |_, own| own.host == failing)
+        endpoint.answer(condition, &gateway, |_, endpoint| endpoint.host == failing)
     }
 
     fn probed(&mut self) -> Vec<String> {
@@ -92,7 +92,7 @@ impl Zone {
                 .1
                 .endpoints
                 .iter()
-                .map(|own| own.host.clone()),
+                .map(|endpoint| endpoint.host.clone()),
         )
     }
 

@@ -41,25 +41,25 @@ fn documents(manifest: &str) -> Vec<Value> {
         .replace("port: 8080", "port: 80")
         .replace("port: HTTP", "port: 8080");
     let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
-    let own = objects.iter().find(|object| object["kind"] == "Gateway");
-    let parent = own.and_then(|own| own["metadata"]["name"].as_str());
+    let declared = objects.iter().find(|object| object["kind"] == "Gateway");
+    let parent = declared.and_then(|declared| declared["metadata"]["name"].as_str());
     let parent = parent.unwrap_or("same-namespace");
     let mut documents = vec![gateway(HTTP)];
-    if let Some(own) = own {
-        documents[0]["spec"] = own["spec"].clone();
+    if let Some(declared) = declared {
+        documents[0]["spec"] = declared["spec"].clone();
     }
     for route in objects
         .iter()
         .filter(|object| object["kind"] == "HTTPRoute")
     {
         let mut spec = route["spec"].clone();
-        for own in spec["parentRefs"]
+        for reference in spec["parentRefs"]
             .as_array_mut()
             .unwrap()
             .iter_mut()
-            .filter(|own| own["name"] == parent)
+            .filter(|reference| reference["name"] == parent)
         {
-            own["name"] = json!("edge");
+            reference["name"] = json!("edge");
         }
         let name = format!("{}.ns", route["metadata"]["name"].as_str().unwrap());
         documents.push(json!({"type": "HTTPRoute", "name": name, "spec": spec}));

@@ -113,18 +113,19 @@ fn collect_leaves<'a>(
             }
             None => (&Value::Null, join(path, name)),
         };
-        let own = format!("{pointer}/{name}");
+        let field_pointer = format!("{pointer}/{name}");
         let values = &schema["additionalProperties"];
         let is_scalar_map = values.is_object() && !has_fields(values);
         match value {
             Value::Object(fields) if !fields.is_empty() && !is_scalar_map => {
-                collect_leaves(schema, value, &path, &own, found);
+                collect_leaves(schema, value, &path, &field_pointer, found);
             }
             Value::Object(_) | Value::Array(_) if has_fields(schema) => {}
             Value::Array(items) if has_fields(&schema["items"]) => {
                 for (index, item) in items.iter().enumerate() {
-                    let (path, own) = (format!("{path}[]"), format!("{own}/{index}"));
-                    collect_leaves(&schema["items"], item, &path, &own, found);
+                    let (path, item_pointer) =
+                        (format!("{path}[]"), format!("{field_pointer}/{index}"));
+                    collect_leaves(&schema["items"], item, &path, &item_pointer, found);
                 }
             }
             _ => found.push(Leaf {

@@ -100,7 +100,7 @@ fn policy_applies_only_to_what_it_names_and_its_namespace_owns() {
         let traffic = traffic(&mut zone);
         let applies = ["shop.com", "bank.com"].map(|host| {
             let timeout = traffic[host].request_timeout.as_ref();
-            timeout.is_some_and(|own| own.value == torii_ir::Duration::from_millis(7_000))
+            timeout.is_some_and(|timeout| timeout.value == torii_ir::Duration::from_millis(7_000))
         });
         assert_eq!(applies, expected, "{document}");
         zone.write(&document, false);
@@ -180,7 +180,7 @@ fn reference_that_matches_nothing_is_reported() {
 #[test]
 fn counts_follow_policies_of_routes_and_clusters() {
     let (gateway, route) = ("Gateway, name: edge", "HTTPRoute, name: app");
-    let (all, own) = (
+    let (all, of_route) = (
         timeout("ns", gateway, "Mesh", 1),
         timeout("shop", route, "Mesh", 2),
     );
@@ -205,9 +205,9 @@ fn counts_follow_policies_of_routes_and_clusters() {
     let id = zone.index.proxies().next().unwrap().clone();
     for (document, exists, expected) in [
         (&all, true, "t1.ns 2 1"),
-        (&own, true, "t1.ns 1 1, t2.shop 1 1"),
+        (&of_route, true, "t1.ns 1 1, t2.shop 1 1"),
         (&all, false, "t2.shop 1 1"),
-        (&own, false, ""),
+        (&of_route, false, ""),
         (&breaker, true, "c.bank 1 1"),
         (&breaker, false, ""),
         (&retry, true, "r.shop 1 1"),

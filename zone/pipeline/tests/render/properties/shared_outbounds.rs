@@ -80,12 +80,12 @@ fn mesh_wide_policy_renders_each_outbound_once_for_all_workloads() {
     );
     let rendered = workloads.render();
     let listeners = rendered[0].resources.of_type(TypeUrl::Listener);
-    let own = listeners.filter(|listener| {
+    let unshared = listeners.filter(|listener| {
         !listener.name.starts_with("outbound:") || listener.name.contains("passthrough")
     });
-    let own = own.count();
+    let per_proxy = unshared.count();
     // Each proxy lacks the listener for its own address.
-    let outbounds = rendered[0].resources.of_type(TypeUrl::Listener).len() - own;
+    let outbounds = rendered[0].resources.of_type(TypeUrl::Listener).len() - per_proxy;
     assert!(outbounds >= COUNT);
     let before = workloads.interner.encoded(TypeUrl::Listener);
     let (mesh, timeout) = ("{kind: Mesh}", "{http: {requestTimeout: 7s}}");
@@ -93,7 +93,7 @@ fn mesh_wide_policy_renders_each_outbound_once_for_all_workloads() {
     assert_ne!(workloads.render(), rendered);
     let encoded = workloads.interner.encoded(TypeUrl::Listener) - before;
     assert!(
-        encoded <= outbounds + 1 + COUNT * own,
+        encoded <= outbounds + 1 + COUNT * per_proxy,
         "{encoded} listeners for {outbounds} outbounds"
     );
 }

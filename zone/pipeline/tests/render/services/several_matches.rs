@@ -42,11 +42,11 @@ fn oldest_service_stays_in_use_and_dependence_on_its_zone_is_reported() {
     };
     assert!(!is_reported(&index));
 
-    let own = local_shop().replace(
+    let local = local_shop().replace(
         "name: shop",
         "name: shop-later\nlabels: {kuma.io/display-name: shop, kuma.io/zone: east}",
     );
-    let mut later = parse_resources(&own).0;
+    let mut later = parse_resources(&local).0;
     std::sync::Arc::make_mut(&mut later[0]).created.time = "2100-01-01T00:00:00Z".parse().unwrap();
     index.apply(changes(&later));
     assert!(is_reported(&index));

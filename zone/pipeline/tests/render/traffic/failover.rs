@@ -13,7 +13,12 @@ use crate::gateway_api_updates::service;
 /// Starts the proxy of a zone, with the URI `torii://gateway/IDENTITY`. All zones share an address, so
 /// the zone with this `number` has the HTTP port 8000, the TCP port 8100 and the failover port 8200 plus
 /// that number.
-fn start(network: &mut Network, (zone, number): (&str, u16), identity: &str, own: &[String]) {
+fn start(
+    network: &mut Network,
+    (zone, number): (&str, u16),
+    identity: &str,
+    zone_resources: &[String],
+) {
     let [http, tcp, port] = [8000, 8100, 8200].map(|base| base + number);
     let listeners = format!(
         "{{name: http, port: {http}, protocol: HTTP}}, {{name: tcp, port: {tcp}, protocol: TCP}}"
@@ -32,7 +37,7 @@ fn start(network: &mut Network, (zone, number): (&str, u16), identity: &str, own
             &format!("port: {port}, zones: [{{from: [{senders}], to: [b, c]}}]"),
         ),
     ];
-    let documents = Vec::from_iter(common.iter().chain(own).map(String::as_str));
+    let documents = Vec::from_iter(common.iter().chain(zone_resources).map(String::as_str));
     let rendered = render(&network.zone(zone, &documents), "default", "gw", None);
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
     let uris = [
@@ -77,13 +82,13 @@ fn unsent_requests_move_through_listed_zones_once_and_others_are_refused() {
     // pass requests on to `c`, but must not.
     let dead = [service("app", &["7002"]), ready("c", 3)];
     start(&mut network, ("b", 2), "ns/edge/b", &dead);
-    let own = [
+    let zone_resources = [
         service("app", &["7001"]),
         route("private", "private", ""),
         offer("b", "$IP", 8202, &[("app", true)]),
         ready("c", 3),
     ];
-    start(&mut network, ("a", 1), "ns/edge/a", &own);
+    start(&mut network, ("a", 1), "ns/edge/a", &zone_resources);
 
     for _ in 0..10 {
         assert_eq!(network.status(8001, "POST /app", &[]), 200);
@@ -114,8 +119,8 @@ fn zone_keeps_requests_while_one_endpoint_works_and_verifies_zone_of_port() {
     let [local, remote] = [7000, 7003].map(|port| App::start(network.address(port)));
     let working = [service("app", &["7003"])];
     start(&mut network, ("c", 3), "ns/edge/c", &working);
-    let own = [service("app", &["7000", "7001"]), ready("c", 3)];
-    start(&mut network, ("a", 1), "ns/edge/a", &own);
+    let zone_resources = [service("app", &["7000", "7001"]), ready("c", 3)];
+    start(&mut network, ("a", 1), "ns/edge/a", &zone_resources);
     for _ in 0..30 {
         assert_eq!(network.status(8001, "POST /app", &[]), 200);
     }

@@ -147,7 +147,7 @@ fn udp_sessions_follow_weights_and_unusable_share_is_dropped() {
                 .lock()
                 .unwrap()
                 .iter()
-                .filter(|own| **own == port)
+                .filter(|reached| **reached == port)
                 .count()
         };
         eventually_blocking("the backend has its share", || count() >= expected - 2);

@@ -316,11 +316,12 @@ fn label_of_class_gives_tenant_no_unix_socket() {
 fn backend_tls_policy_verifies_server_and_presents_client_certificate() {
     let mut network = Network::new();
     https_app(&network, 7000, true);
-    let own = ca_refs("own");
-    let alt_name = |name: &str| format!("hostname: no.test, {own}, subjectAltNames: [{{{name}}}]");
+    let trusted = ca_refs("own");
+    let alt_name =
+        |name: &str| format!("hostname: no.test, {trusted}, subjectAltNames: [{{{name}}}]");
     let cases = [
-        (format!("hostname: a.example.com, {own}"), 200),
-        (format!("hostname: a.example.net, {own}"), 503),
+        (format!("hostname: a.example.com, {trusted}"), 200),
+        (format!("hostname: a.example.net, {trusted}"), 503),
         (
             format!("hostname: a.example.com, {}", ca_refs("other")),
             503,

@@ -57,8 +57,8 @@ impl Services {
                 format!("{{address: $IP, port: {port}, tags: {{kuma.io/service: {service}}}}}")
             });
             let outbounds = outbounds.collect::<Vec<_>>().join(", ");
-            let own = instance(client, client, base + 50, "");
-            documents.push(format!("{own}\n  outbound: [{outbounds}]"));
+            let dataplane = instance(client, client, base + 50, "");
+            documents.push(format!("{dataplane}\n  outbound: [{outbounds}]"));
         }
         documents.extend_from_slice(policies);
         let zone = network.zone("", &[&documents.join("\n---\n")]);
