@@ -272,9 +272,9 @@ pub(crate) fn local_status(
         .answered
         .as_mut()
         .map(|answered| &mut answered.local_revision);
-    for own in status.applied.iter_mut().chain(answered) {
-        if published.is_some_and(|published| *own >= published) {
-            *own = revision.max(*own);
+    for applied in status.applied.iter_mut().chain(answered) {
+        if published.is_some_and(|published| *applied >= published) {
+            *applied = revision.max(*applied);
         }
     }
     Some(status)

@@ -123,7 +123,8 @@ impl RolloutRunner {
             let view = self.store.view();
             let mut writes = self.store.watch(view.revision());
             // A canary keeps its candidate until the stable version has the completion.
-            let caught_up = progress.wait_for(|own| own.local_revision >= view.revision());
+            let caught_up =
+                progress.wait_for(|progress| progress.local_revision >= view.revision());
             if caught_up.await.is_err() {
                 return;
             }
@@ -131,14 +132,14 @@ impl RolloutRunner {
             // After a failover, the resources of the zone's own rollout can arrive later than its record.
             let is_incomplete = runs
                 .iter()
-                .all(|own| own.attempt.rollout.status.from_global)
-                && Rollout::unfinished(&view).any(|own| own.has_started);
+                .all(|run| run.attempt.rollout.status.from_global)
+                && Rollout::unfinished(&view).any(|rollout| rollout.has_started);
             drop(view);
             loop {
                 self.update(&mut runs).await;
                 let is_running = !runs.is_empty();
                 let compared = async {
-                    select_all(runs.iter_mut().map(|own| own.finish_comparison().boxed())).await;
+                    select_all(runs.iter_mut().map(|run| run.finish_comparison().boxed())).await;
                 };
                 let proxies_changed = async {
                     tokio::time::sleep(PROXY_DELAY).await;
@@ -174,10 +175,11 @@ impl RolloutRunner {
     /// Returns the runs of the rollouts in `view`, and continues the `earlier` ones.
     fn load(&self, view: &View, mut earlier: Vec<Run>) -> Vec<Run> {
         let runs = RunningRollout::in_zone(view).map(|mut rollout| {
-            let id = |own: &RunningRollout| (own.status.name.clone(), own.status.attempt);
+            let id =
+                |rollout: &RunningRollout| (rollout.status.name.clone(), rollout.status.attempt);
             let found = earlier
                 .iter()
-                .position(|own| id(&own.attempt.rollout) == id(&rollout));
+                .position(|run| id(&run.attempt.rollout) == id(&rollout));
             let new = || Run {
                 attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
                 failover: FailoverWatch::default(),
@@ -222,7 +224,7 @@ impl RolloutRunner {
             .drain
             .is_some();
         for at in 0..runs.len() {
-            let holder = zone_holder(runs.iter().map(|own| &own.attempt));
+            let holder = zone_holder(runs.iter().map(|run| &run.attempt));
             let run = &mut runs[at];
             run.attempt.gate.set_drained(is_drained);
             self.compare_if_due(run);
@@ -235,7 +237,7 @@ impl RolloutRunner {
         for run in runs.iter_mut() {
             self.store_choice(&mut run.attempt).await;
         }
-        let has_blocked = runs.iter().any(|own| own.attempt.is_blocked);
+        let has_blocked = runs.iter().any(|run| run.attempt.is_blocked);
         let statuses = Vec::from_iter(runs.iter().map(|run| RolloutZoneStatus {
             blocks_another: has_blocked && run.attempt.holds_zone(),
             canary_gateways: run.canary_gateways(),
@@ -298,7 +300,7 @@ impl RolloutRunner {
             .proxies
             .status_table
             .get(id)
-            .filter(|own| own.connected)?;
+            .filter(|status| status.connected)?;
         let mut rejections = BTreeMap::new();
         for rejection in status.rejections {
             rejections.insert(rejection.resource, rejection.message);
@@ -348,17 +350,20 @@ impl RolloutRunner {
         let stored = self.store.update("health gate", |view| {
             // An operator may have just aborted it.
             let stored = ZoneVerdict::get(view, &name);
-            if stored.is_some_and(|own| own.0.attempt == attempt && own.0.state.ends_attempt()) {
+            if stored.is_some_and(|verdict| {
+                verdict.0.attempt == attempt && verdict.0.state.ends_attempt()
+            }) {
                 return (Vec::new(), ());
             }
-            let mut others = Vec::from_iter(view.list(ZoneVerdict::KIND).filter(|own| {
-                own.key.name != name && view.get(&RunningRollout::key(&own.key.name)).is_none()
+            let mut others = Vec::from_iter(view.list(ZoneVerdict::KIND).filter(|verdict| {
+                verdict.key.name != name
+                    && view.get(&RunningRollout::key(&verdict.key.name)).is_none()
             }));
-            others.sort_by_key(|own| Reverse(own.modified.revision));
+            others.sort_by_key(|verdict| Reverse(verdict.modified.revision));
             let expired = others
                 .into_iter()
                 .skip(MAX_VERDICTS)
-                .map(|own| system_change::remove(own));
+                .map(|verdict| system_change::remove(verdict));
             let proposal = Proposal {
                 changes: expired.chain([verdict.put(view, &name)]).collect(),
                 ..Proposal::default()

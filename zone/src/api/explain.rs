@@ -122,12 +122,12 @@ impl ProxyQueryHandler {
 
     /// Names a replica of the same gateway that serves the candidate of a rollout, if there is one.
     async fn canary_note(&self, view: &GatewayView) -> Option<String> {
-        let (engine, own) = (self.engine.clone(), view.proxy.id.clone());
+        let (engine, proxy) = (self.engine.clone(), view.proxy.id.clone());
         let found = self.engine.query(move |index| {
-            let gateway = index.served_gateway(&own);
+            let gateway = index.served_gateway(&proxy);
             index.proxies().find_map(|id| {
                 let rollout = engine.rollout_of(id)?;
-                (id.mesh == own.mesh && index.served_gateway(id) == gateway).then(|| {
+                (id.mesh == proxy.mesh && index.served_gateway(id) == gateway).then(|| {
                     format!("proxy {id} serves the candidate of rollout {rollout}; pass --proxy {} to explain that version", id.name)
                 })
             })

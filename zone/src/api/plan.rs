@@ -169,7 +169,7 @@ impl ZonePlanner {
         let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
         // The changes are relative to the store, which the engine may be behind.
         let mut progress = self.engine.progress();
-        let caught_up = progress.wait_for(|own| own.local_revision >= revision);
+        let caught_up = progress.wait_for(|progress| progress.local_revision >= revision);
         if caught_up.await.is_err() {
             return Err(Problem::internal(TITLE));
         }
@@ -196,10 +196,13 @@ impl PlanSource for ZonePlanner {
         Box::pin(async move {
             let batch = change.after.map(|(_, mut batch)| {
                 // Admission leaves these out for a caller who may only read.
-                let changes = batch.changes.iter().filter_map(|own| match &own.after {
-                    Some(after) => Some(system_change::assert_unchanged(after)),
-                    None => own.before.as_deref().map(system_change::remove),
-                });
+                let changes = batch
+                    .changes
+                    .iter()
+                    .filter_map(|change| match &change.after {
+                        Some(after) => Some(system_change::assert_unchanged(after)),
+                        None => change.before.as_deref().map(system_change::remove),
+                    });
                 let changes = Vec::from_iter(changes);
                 let kept = last_known_good::metadata_updates(&change.before, &changes);
                 batch.metadata.extend(kept);
@@ -216,7 +219,9 @@ impl PlanSource for ZonePlanner {
 fn import(view: &View, change: PlannedChange) -> Result<Option<Change>, String> {
     let (key, received) = SyncOrigin::Global.decode_planned(change)?;
     let Some(resource) = received else {
-        let stored = view.get(&key).filter(|own| replica::is_from_global(own));
+        let stored = view
+            .get(&key)
+            .filter(|resource| replica::is_from_global(resource));
         return Ok(stored.map(|stored| system_change::remove(stored)));
     };
     let planned = plan_upsert(view, &resource)

@@ -175,7 +175,7 @@ impl EngineHandle {
         let status = self.status.borrow();
         let mut all = status.rollouts.iter();
         Some(
-            all.find(|own| own.canaries.contains(&id.to_string()))?
+            all.find(|rollout| rollout.canaries.contains(&id.to_string()))?
                 .rollout
                 .clone(),
         )

@@ -110,12 +110,12 @@ impl Engine {
             .iter()
             .flat_map(|gateway| &gateway.hostnames)
             .filter(|_| !disconnected.is_empty())
-            .map(|own| own.hostname.clone())
+            .map(|entry| entry.hostname.clone())
             .collect();
         let lost = status.hostnames.gateways.iter().filter(|gateway| {
             let mut hostnames = gateway.hostnames.iter();
             gateway.proxies.iter().all(|id| disconnected.contains(id))
-                && !hostnames.any(|own| served.contains(&own.hostname))
+                && !hostnames.any(|entry| served.contains(&entry.hostname))
         });
         gateways.extend(lost.cloned());
         let report = HostnameReport {
@@ -174,7 +174,9 @@ pub(crate) fn hostnames(
             }
             let health = HostnameHealth {
                 hostname: name.to_string(),
-                resources: Vec::from_iter(resources.iter().map(|own| wire_name(&own.key()))),
+                resources: Vec::from_iter(
+                    resources.iter().map(|resource| wire_name(&resource.key())),
+                ),
                 ..describe(answer)
             };
             if !host.routes.is_empty() {

@@ -269,8 +269,8 @@ impl ConfigErrors {
         for (error, affected) in &self.affected {
             if error.category == Category::NotApplied {
                 for id in affected {
-                    let own = all.entry(id.clone()).or_default();
-                    own.insert(error.resource.clone(), error.reason.clone());
+                    let of_proxy = all.entry(id.clone()).or_default();
+                    of_proxy.insert(error.resource.clone(), error.reason.clone());
                 }
             }
         }

@@ -70,9 +70,10 @@ impl LookupSet {
 
     /// Like [`Self::update`], for the candidates of the running rollouts.
     fn update_candidates(&mut self, view: &View) -> bool {
-        let documents = RunningRollout::in_zone(view).flat_map(|own| own.documents);
-        let candidates = documents.filter_map(|own| Some(own.candidate?.to_resource(&own.key)));
-        let names = candidates.flat_map(|own| lookups_for(&own));
+        let documents = RunningRollout::in_zone(view).flat_map(|rollout| rollout.documents);
+        let candidates =
+            documents.filter_map(|document| Some(document.candidate?.to_resource(&document.key)));
+        let names = candidates.flat_map(|resource| lookups_for(&resource));
         self.set(&RunningRollout::key(""), names.collect())
     }
 
@@ -201,7 +202,7 @@ async fn wait_for_work(store: &Store, watch: &mut Watch, names: &mut LookupSet) 
                     names.update(&change.key, change.after.as_deref())
                 });
                 let has_new = new.count() > 0;
-                let mut kinds = batch.changes.iter().map(|own| own.key.kind.as_str());
+                let mut kinds = batch.changes.iter().map(|change| change.key.kind.as_str());
                 kinds.any(is_record_kind) && names.update_candidates(&store.view()) || has_new
             }
             Some(StoreEvent::Snapshot(view)) => {

@@ -68,17 +68,19 @@ impl Engine {
     pub(super) fn staged_for(&self, id: &ProxyId) -> Option<usize> {
         self.staged
             .iter()
-            .position(|own| own.rollout.canaries.contains(id))
+            .position(|staged| staged.rollout.canaries.contains(id))
     }
 
     /// Returns the version that a proxy serves.
     pub(super) fn version_of(&self, id: &ProxyId) -> (&Index, &GroupRenderers) {
         let candidate = self.staged_for(id).map(|at| &self.staged[at].candidate);
-        candidate.map_or((&self.index, &self.groups), |own| (&own.index, &own.groups))
+        candidate.map_or((&self.index, &self.groups), |candidate| {
+            (&candidate.index, &candidate.groups)
+        })
     }
 
     pub(super) fn candidate_indexes(&self) -> impl Iterator<Item = &Index> {
-        self.staged.iter().map(|own| &own.candidate.index)
+        self.staged.iter().map(|staged| &staged.candidate.index)
     }
 
     /// Applies a change to every version, and returns the proxies that it affects in any that they use.
@@ -111,14 +113,17 @@ impl Engine {
     ) -> AffectedProxies {
         let mut affected = update(&mut self.index);
         for StagedVersion { rollout, candidate } in &mut self.staged {
-            let own = update(&mut candidate.index);
-            affected
-                .proxies
-                .extend(own.proxies.intersection(&rollout.canaries).cloned());
+            let in_candidate = update(&mut candidate.index);
+            affected.proxies.extend(
+                in_candidate
+                    .proxies
+                    .intersection(&rollout.canaries)
+                    .cloned(),
+            );
             let is_user = |id: &ProxyId| id.is_zone_proxy() || rollout.canaries.contains(id);
             affected
                 .sidecars
-                .extend(own.sidecars.into_iter().filter(is_user));
+                .extend(in_candidate.sidecars.into_iter().filter(is_user));
         }
         affected
     }
@@ -146,7 +151,7 @@ impl Engine {
 
     /// Derives the candidates again, after the stable index was replaced.
     pub(super) fn restage(&mut self, affected: &mut AffectedProxies) {
-        let rollouts = self.staged.drain(..).map(|own| own.rollout).collect();
+        let rollouts = self.staged.drain(..).map(|staged| staged.rollout).collect();
         self.stage(rollouts, affected);
     }
 
@@ -156,7 +161,8 @@ impl Engine {
         let mut dropped = std::mem::take(&mut self.staged);
         let (mut switched, mut has_new) = (BTreeSet::new(), false);
         for rollout in rollouts {
-            let is_same = |own: &StagedVersion| Arc::ptr_eq(&own.rollout.batch, &rollout.batch);
+            let is_same =
+                |staged: &StagedVersion| Arc::ptr_eq(&staged.rollout.batch, &rollout.batch);
             let candidate = if let Some(at) = dropped.iter().position(is_same) {
                 let kept = dropped.swap_remove(at);
                 switched.extend(&kept.rollout.canaries ^ &rollout.canaries);
@@ -168,7 +174,7 @@ impl Engine {
                 let (view, mut batch) = (self.store.view(), Batch::clone(&rollout.batch));
                 batch
                     .changes
-                    .retain(|own| view.get(&own.key) == own.before.as_ref());
+                    .retain(|change| view.get(&change.key) == change.before.as_ref());
                 let mut candidate = self.candidate();
                 candidate.apply(&batch);
                 candidate
@@ -182,7 +188,11 @@ impl Engine {
                 .sidecars
                 .extend(connected.filter(ProxyId::is_zone_proxy));
         }
-        switched.extend(dropped.into_iter().flat_map(|own| own.rollout.canaries));
+        switched.extend(
+            dropped
+                .into_iter()
+                .flat_map(|staged| staged.rollout.canaries),
+        );
         switched.retain(|id| self.index.view(id).is_some());
         affected.proxies.extend(switched);
     }
@@ -201,25 +211,27 @@ impl Engine {
     pub(super) fn available_services(&self) -> Vec<AvailableService> {
         let mut services = self.index.available_services();
         for index in self.candidate_indexes() {
-            let name = |own: &AvailableService| (own.mesh.clone(), own.tags.get(SERVICE).cloned());
+            let name = |service: &AvailableService| {
+                (service.mesh.clone(), service.tags.get(SERVICE).cloned())
+            };
             let known = BTreeSet::from_iter(services.iter().map(name));
             let all = index.available_services().into_iter();
-            services.extend(all.filter(|own| !known.contains(&name(own))));
+            services.extend(all.filter(|service| !known.contains(&name(service))));
         }
         services
     }
 
     /// Returns a warning for each stored resource that canaries do not serve.
     pub(super) fn rollout_problems(&self) -> Vec<Problem> {
-        let served = self.staged.iter().map(|own| &own.rollout);
-        let problems = served.filter(|own| !own.canaries.is_empty()).flat_map(|rollout| {
+        let served = self.staged.iter().map(|staged| &staged.rollout);
+        let problems = served.filter(|rollout| !rollout.canaries.is_empty()).flat_map(|rollout| {
             let name = &rollout.name;
             let reason = format!(
                 "the canaries of rollout {name} serve a candidate in place of this version; see `torii rollout status {name}`"
             );
-            let stored = rollout.batch.changes.iter().filter(|own| own.before.is_some());
-            stored.take(MAX_WARNINGS).map(move |own| {
-                problem(ProblemCode::RolloutInProgress, &own.key, Severity::Warning, "", &reason)
+            let stored = rollout.batch.changes.iter().filter(|change| change.before.is_some());
+            stored.take(MAX_WARNINGS).map(move |change| {
+                problem(ProblemCode::RolloutInProgress, &change.key, Severity::Warning, "", &reason)
             })
         });
         problems.collect()

@@ -29,7 +29,10 @@ impl Engine {
             .unwrap_or_default()
             .features;
         let (mut rendered, proxy) = if let Some(mut view) = self.index.ingress(id) {
-            for candidate in self.candidate_indexes().filter_map(|own| own.ingress(id)) {
+            for candidate in self
+                .candidate_indexes()
+                .filter_map(|index| index.ingress(id))
+            {
                 view.add_destinations(&candidate);
             }
             self.ingress_subsets
@@ -38,7 +41,10 @@ impl Engine {
             (render_ingress(&view, tunnel), view.proxy.clone())
         } else {
             let mut view = self.index.egress(id)?;
-            for candidate in self.candidate_indexes().filter_map(|own| own.egress(id)) {
+            for candidate in self
+                .candidate_indexes()
+                .filter_map(|index| index.egress(id))
+            {
                 view.add_destinations(candidate);
             }
             self.egress_subsets.extend_egress(&mut view, Instant::now());

@@ -15,8 +15,8 @@ use super::{KdsClient, connect};
 /// build), stays idle for the rest of the connection.
 pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     let reports = WatchStream::new(kds.traffic.reports.subscribe()).filter_map(|zones| {
-        let own = zones.values().next();
-        std::future::ready(own.and_then(|own| own.report.clone()))
+        let local = zones.values().next();
+        std::future::ready(local.and_then(|local| local.report.clone()))
     });
     let request = match connect::build_request(kds, reports).await {
         Ok(request) => request,

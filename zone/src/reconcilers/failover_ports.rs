@@ -61,7 +61,9 @@ impl FailoverPortReconciler {
         let mut drains = drains.iter().filter_map(|key| view.get(key));
         let is_drained = drains.any(|drain| ZoneDrain::of(drain).is_some());
         let status = all.get(&ApiObjectId::of(&gateway.meta));
-        let addresses = status.filter(|_| !is_drained).map(|own| &own.addresses);
+        let addresses = status
+            .filter(|_| !is_drained)
+            .map(|status| &status.addresses);
         let addresses = addresses.into_iter().flatten();
         spec.addresses = addresses.map(|address| address.value.clone()).collect();
         Some(Resource {
@@ -91,8 +93,11 @@ impl Reconciler for FailoverPortReconciler {
         let (Some(resolved), Some(statuses)) = (resolved, statuses) else {
             return ReconcilePlan::default();
         };
-        let own = view.list(KIND).filter(|own| !replica::is_from_global(own));
-        let mut stale: BTreeMap<_, _> = own.map(|own| (&own.key, &**own)).collect();
+        let local = view
+            .list(KIND)
+            .filter(|resource| !replica::is_from_global(resource));
+        let mut stale: BTreeMap<_, _> =
+            local.map(|resource| (&resource.key, &**resource)).collect();
         let mut changes = Vec::new();
         for gateway in resolved.gateways.values() {
             if let Some(desired) = self.desired(view, gateway, &statuses) {

@@ -78,8 +78,9 @@ fn new_gate(rollout: &RunningRollout) -> HealthGate {
 pub(super) fn zone_holder<'a>(
     mut attempts: impl Iterator<Item = &'a Attempt> + Clone,
 ) -> Option<usize> {
-    let is_next =
-        |own: &Attempt| own.has_waited && own.result().is_none() && own.gateways().next().is_some();
+    let is_next = |attempt: &Attempt| {
+        attempt.has_waited && attempt.result().is_none() && attempt.gateways().next().is_some()
+    };
     let running = attempts.clone().position(Attempt::holds_zone);
     running.or_else(|| attempts.position(is_next))
 }
@@ -111,7 +112,9 @@ impl Attempt {
     }
 
     fn gateways(&self) -> impl Iterator<Item = &AffectedGateway> {
-        self.effect.iter().flat_map(|own| own.gateways.values())
+        self.effect
+            .iter()
+            .flat_map(|effect| effect.gateways.values())
     }
 
     /// Returns whether a stage so far includes this zone.
@@ -127,14 +130,17 @@ impl Attempt {
     /// Returns the result that keeps the zone on the stable version, whatever the gate says.
     fn result(&self) -> Option<&RolloutZoneStatus> {
         let stored = self.verdict.as_ref();
-        let stored =
-            stored.filter(|own| own.state.ends_attempt() || own.state == State::Inconclusive);
+        let stored = stored
+            .filter(|verdict| verdict.state.ends_attempt() || verdict.state == State::Inconclusive);
         stored.or(self.failure.as_ref())
     }
 
     /// Returns whether other rollouts must wait for this one.
     pub(super) fn holds_zone(&self) -> bool {
-        self.started_stage.is_some() && !self.result().is_some_and(|own| own.state.ends_attempt())
+        self.started_stage.is_some()
+            && !self
+                .result()
+                .is_some_and(|verdict| verdict.state.ends_attempt())
     }
 
     /// Returns the proxies that should serve the candidate now.
@@ -175,7 +181,7 @@ impl Attempt {
             let subject = error.resource.as_ref().map(original_key);
             if documents
                 .iter()
-                .any(|own| subject == Some(original_key(&own.key)))
+                .any(|change| subject == Some(original_key(&change.key)))
             {
                 self.fail(format!("the candidate has an error: {error}"), "");
             } else {
@@ -188,9 +194,9 @@ impl Attempt {
             let has_passed = self
                 .verdict
                 .as_ref()
-                .is_some_and(|own| own.state == State::Passed);
+                .is_some_and(|verdict| verdict.state == State::Passed);
             let stage = strategy.stages.get(status.stage);
-            let stage = stage.filter(|own| own.includes(&self.zone) && !has_passed);
+            let stage = stage.filter(|stage| stage.includes(&self.zone) && !has_passed);
             self.gate
                 .start_stage(stage.map_or_else(StageGoal::default, |stage| StageGoal {
                     bake_seconds: stage.bake_seconds(),
@@ -234,7 +240,7 @@ impl Attempt {
 
     /// Reads the connected replicas, fails on a NACK, and chooses the canaries.
     pub(super) fn update_replicas(&mut self, read: impl Fn(&ProxyId) -> Option<Replica>) {
-        let proxies = self.gateways().flat_map(|own| &own.proxies);
+        let proxies = self.gateways().flat_map(|gateway| &gateway.proxies);
         self.replicas = proxies
             .filter_map(|id| Some((id.clone(), read(id)?)))
             .collect();
@@ -282,22 +288,25 @@ impl Attempt {
         let all = self
             .replicas
             .iter()
-            .filter(|(_, own)| !own.rejections.is_empty());
-        let (own, stable): (Vec<_>, Vec<_>) = all.partition(|(id, _)| canaries.contains(id));
-        own.into_iter().find_map(|(id, replica)| {
+            .filter(|(_, replica)| !replica.rejections.is_empty());
+        let (on_candidate, stable): (Vec<_>, Vec<_>) =
+            all.partition(|(id, _)| canaries.contains(id));
+        on_candidate.into_iter().find_map(|(id, replica)| {
             // A stable replica may be about to reject the same write.
-            let gateway = self.gateways().find(|own| own.proxies.contains(id))?;
+            let gateway = self
+                .gateways()
+                .find(|gateway| gateway.proxies.contains(id))?;
             let mut control = gateway
                 .proxies
                 .difference(canaries)
                 .filter_map(|id| self.replicas.get(id));
-            if control.any(|own| own.is_pending && own.rejections.is_empty()) {
+            if control.any(|replica| replica.is_pending && replica.rejections.is_empty()) {
                 return None;
             }
             let is_shared = |name| {
                 stable
                     .iter()
-                    .any(|(_, own)| own.rejections.contains_key(name))
+                    .any(|(_, replica)| replica.rejections.contains_key(name))
             };
             let (_, detail) = replica
                 .rejections
@@ -324,7 +333,7 @@ impl Attempt {
         let stages = self.rollout.strategy.stages_in(&self.zone, stage);
         usable.truncate(
             stages
-                .map(|own| own.canaries(usable.len()))
+                .map(|stage| stage.canaries(usable.len()))
                 .max()
                 .unwrap_or(0),
         );
@@ -334,8 +343,8 @@ impl Attempt {
     fn why_unusable(&self, id: &ProxyId) -> Option<&'static str> {
         match self.replicas.get(id) {
             None => Some("is not connected"),
-            Some(own) if !own.has_counters => Some("has no traffic counters"),
-            Some(own) if !own.rejections.is_empty() && !self.chosen.contains_key(id) => {
+            Some(replica) if !replica.has_counters => Some("has no traffic counters"),
+            Some(replica) if !replica.rejections.is_empty() && !self.chosen.contains_key(id) => {
                 Some("rejects the stable version")
             }
             Some(_) => None,
@@ -351,7 +360,7 @@ impl Attempt {
         if self
             .silence
             .get(id)
-            .is_some_and(|own| *own > MAX_SILENCE_SECONDS)
+            .is_some_and(|seconds| *seconds > MAX_SILENCE_SECONDS)
         {
             return Some("has stopped reporting its traffic");
         }
@@ -366,7 +375,7 @@ impl Attempt {
         });
         if let Some(result) = self.result() {
             let mut status = result.clone();
-            let new = Vec::from_iter(lost.filter(|own| !result.unknown.contains(own)));
+            let new = Vec::from_iter(lost.filter(|reason| !result.unknown.contains(reason)));
             status.unknown.extend(new);
             return status;
         }
@@ -398,12 +407,12 @@ impl Attempt {
         }
         status.canaries = self.canaries().iter().map(ToString::to_string).collect();
         status.unknown.extend(lost);
-        let unverified = self.effect.iter().flat_map(|own| &own.unverified);
+        let unverified = self.effect.iter().flat_map(|effect| &effect.unverified);
         status.unknown.extend(unverified.map(ToString::to_string));
         let lacks_data = status.state == State::InsufficientTraffic;
         let gaps = self
             .gateways()
-            .flat_map(|own| own.proxies.difference(&self.lost))
+            .flat_map(|gateway| gateway.proxies.difference(&self.lost))
             .filter_map(|id| {
                 let incomplete = || self.why_incomplete(id).filter(|_| lacks_data);
                 Some(format!(
@@ -447,7 +456,7 @@ impl Attempt {
 
     /// Returns whether a restarted zone would decide otherwise without this status.
     pub(super) fn must_store(&self, status: &RolloutZoneStatus) -> bool {
-        let stored = self.verdict.as_ref().map(|own| own.state);
+        let stored = self.verdict.as_ref().map(|verdict| verdict.state);
         match status.state {
             State::Failed | State::Inconclusive | State::Passed => stored != Some(status.state),
             State::RolledBack => stored == Some(State::Passed),

@@ -96,10 +96,10 @@ impl TrafficCounters {
                     ("limited", totals.limited),
                     ("shadowed", totals.shadowed),
                 ] {
-                    let own = format_labels(&[("policy", policy), ("result", result)]);
+                    let policy_labels = format_labels(&[("policy", policy), ("result", result)]);
                     writeln!(
                         text,
-                        "{}{{{labels},{own}}} {count}",
+                        "{}{{{labels},{policy_labels}}} {count}",
                         RATE_LIMIT_REQUESTS.name
                     )?;
                 }

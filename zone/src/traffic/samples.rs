@@ -108,7 +108,7 @@ impl Reservoir {
     fn expire(&mut self, cutoff: u64) {
         let ended = self.0.partition_point(|sample| sample.last < cutoff);
         self.0.drain(..ended);
-        let Some(oldest) = self.0.first_mut().filter(|own| own.first < cutoff) else {
+        let Some(oldest) = self.0.first_mut().filter(|sample| sample.first < cutoff) else {
             return;
         };
         let (kept, all) = (oldest.last - cutoff + 1, oldest.last - oldest.first + 1);
@@ -148,9 +148,13 @@ impl SampleTable {
         let reservoirs = self.0.entry(gateway.clone()).or_default();
         let proxy = Arc::new(proxy.clone());
         for series in series {
-            let requests: u64 = series.counts.iter().flat_map(|own| &own.outcomes).sum();
+            let requests: u64 = series
+                .counts
+                .iter()
+                .flat_map(|counts| &counts.outcomes)
+                .sum();
             let sample = series.sample.take();
-            let Some(request) = sample.filter(|own| requests > 0 && is_valid(own)) else {
+            let Some(request) = sample.filter(|request| requests > 0 && is_valid(request)) else {
                 continue;
             };
             let mut key = (series.port, series.route.clone());
@@ -192,7 +196,10 @@ impl SampleTable {
 
     pub(super) fn of_gateway(&self, gateway: &CountedGateway) -> Vec<WeightedSample> {
         let reservoirs = self.0.get(gateway).into_iter().flat_map(BTreeMap::values);
-        reservoirs.flat_map(|own| &own.0).cloned().collect()
+        reservoirs
+            .flat_map(|reservoir| &reservoir.0)
+            .cloned()
+            .collect()
     }
 }
 
@@ -249,8 +256,11 @@ mod tests {
         fn count(&mut self, now: u64, prefix: &str) -> (usize, u64) {
             self.0.expire(now, &mut self.2);
             let mut samples = self.0.of_gateway(&self.1);
-            samples.retain(|own| own.chosen.request.path.starts_with(prefix));
-            (samples.len(), samples.iter().map(|own| own.requests).sum())
+            samples.retain(|sample| sample.chosen.request.path.starts_with(prefix));
+            (
+                samples.len(),
+                samples.iter().map(|sample| sample.requests).sum(),
+            )
         }
     }
 
@@ -294,7 +304,7 @@ mod tests {
         for second in 0..3000 {
             table.record(second, "steady", "/", 100);
             let reservoirs = table.0.0.values_mut().flat_map(BTreeMap::values_mut);
-            reservoirs.for_each(|own| own.shrink(MIN_SHARE, &mut table.2));
+            reservoirs.for_each(|reservoir| reservoir.shrink(MIN_SHARE, &mut table.2));
             table.count(second, "/");
         }
         let requests = table.count(2999, "/").1;

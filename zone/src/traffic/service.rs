@@ -89,8 +89,9 @@ impl ProxyTrafficService {
             let features = self.admission.snapshots.features(&id);
             // An Envoy can still write samples from a saved configuration after they were turned off.
             if report.age_ms <= MAX_SAMPLE_AGE_MS
-                && features
-                    .is_some_and(|own| own.telemetry.traffic_format == TrafficFormat::Samples)
+                && features.is_some_and(|features| {
+                    features.telemetry.traffic_format == TrafficFormat::Samples
+                })
             {
                 let (now, rng) = (self.counters.uptime().as_secs(), &mut rand::rng());
                 self.counters
@@ -121,8 +122,8 @@ impl ProxyTrafficService {
 
 /// Looks up the gateway instead of trusting the proxy, so that it cannot count for another.
 pub(super) async fn gateway_of(engine: &EngineHandle, id: &ProxyId) -> Option<CountedGateway> {
-    let own = id.clone();
-    let query = move |index: &Index| CountedGateway::of(index, &own);
+    let proxy = id.clone();
+    let query = move |index: &Index| CountedGateway::of(index, &proxy);
     engine.query_version(Some(id.clone()), query).await?
 }
 

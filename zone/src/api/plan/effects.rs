@@ -41,7 +41,7 @@ impl ProxyGroup {
             .versions
             .iter()
             .rev()
-            .find_map(|own| own.gateway.source.as_ref());
+            .find_map(|version| version.gateway.source.as_ref());
         let key = source.map(|source| source.resource.key());
         Some(original_key(
             &key.or_else(|| self.proxies.first().map(ProxyId::key))?,
@@ -89,7 +89,9 @@ impl ZonePlanner {
         });
         let current = BTreeMap::from_iter(current);
         let before = VersionProblems::of_index(index, is_connected);
-        let affected = batch.map(|own| candidate.apply(own)).unwrap_or_default();
+        let affected = batch
+            .map(|batch| candidate.apply(batch))
+            .unwrap_or_default();
         let after = VersionProblems::of_index(candidate.index(), is_connected);
         let mut problems = [before, after];
 
@@ -217,9 +219,13 @@ impl ZonePlanner {
         let [before, after] = &group.versions;
         let samples = Vec::from_iter(samples.iter().map(WeightedSample::for_replay));
         let mut effects = PlanEffects::default();
-        if let Some(own) = group.counted.as_ref().filter(|_| parameters.tests) {
-            effects.tests =
-                torii_explain::sampled_routes(&after.gateway, &own.mesh, &own.name, &samples);
+        if let Some(counted) = group.counted.as_ref().filter(|_| parameters.tests) {
+            effects.tests = torii_explain::sampled_routes(
+                &after.gateway,
+                &counted.mesh,
+                &counted.name,
+                &samples,
+            );
         }
         let mut effect = compare_snapshots(&before.snapshot, &after.snapshot, parameters.xds)?;
         if effect.changed.is_empty() {
@@ -253,8 +259,15 @@ impl ZonePlanner {
             effects.unknown = unknown.collect();
             effects.notes = self.replay_notes(&effect.gateway, [&before.gateway, &after.gateway]);
         }
-        let [old_ports, new_ports] = [before, after]
-            .map(|own| BTreeSet::from_iter(own.gateway.listeners.iter().map(|own| own.port)));
+        let [old_ports, new_ports] = [before, after].map(|version| {
+            BTreeSet::from_iter(
+                version
+                    .gateway
+                    .listeners
+                    .iter()
+                    .map(|listener| listener.port),
+            )
+        });
         for port in new_ports.difference(&old_ports) {
             effects.notes.push(format!(
                 "Port {port} of {} is new, so it has no traffic by which a rollout could judge it.",
@@ -294,13 +307,19 @@ impl ZonePlanner {
                 "Zone {zone} started {seconds} s ago, and has no samples from before."
             ));
         }
-        let mut chains = versions[0].listeners.iter().flat_map(|own| &own.chains);
-        if chains.any(|own| matches!(own.traffic, ir::Traffic::Tcp(_) | ir::Traffic::Udp(_))) {
+        let mut chains = versions[0]
+            .listeners
+            .iter()
+            .flat_map(|listener| &listener.chains);
+        if chains.any(|chain| matches!(chain.traffic, ir::Traffic::Tcp(_) | ir::Traffic::Udp(_))) {
             notes.push(format!(
                 "The TCP, TLS and UDP routes of {title} are not replayed."
             ));
         }
-        if versions.iter().any(|own| own.all_patches().count() > 0) {
+        if versions
+            .iter()
+            .any(|gateway| gateway.all_patches().count() > 0)
+        {
             notes.push(format!("The replay ignores the patches of {title}."));
         }
         notes

@@ -62,15 +62,18 @@ impl VersionProblems {
             let previous = before.statuses.get(key).into_iter();
             old.extend(previous.flat_map(|status| configuration_problems(key, status)));
         }
-        let old = BTreeSet::from_iter(old.iter().map(|own| (&own.resource, &own.reason)));
-        new.retain(|own| !old.contains(&(&own.resource, &own.reason)));
-        new.sort_by_key(|own| !own.is_error());
+        let old = BTreeSet::from_iter(
+            old.iter()
+                .map(|problem| (&problem.resource, &problem.reason)),
+        );
+        new.retain(|problem| !old.contains(&(&problem.resource, &problem.reason)));
+        new.sort_by_key(|problem| !problem.is_error());
         // Only one proxy of each group was rendered, so no proxy is named.
         let added = new.into_iter().take(MAX_PROBLEMS);
-        let added = added.map(|own| ReportedProblem {
+        let added = added.map(|problem| ReportedProblem {
             proxy: String::new(),
             other_proxies: 0,
-            ..own.in_zone(zone)
+            ..problem.in_zone(zone)
         });
         added.collect()
     }

@@ -66,11 +66,11 @@ impl CandidateEffect {
             unverified
                 .push("its egresses get changed policies and external services only at completion");
         }
-        let errors = comparison
-            .added_problems
-            .into_iter()
-            .filter(|own| own.is_error() && own.category() == ProblemCategory::Configuration);
-        let (foreign, errors): (Vec<_>, Vec<_>) = errors.partition(|own| is_foreign(own, batch));
+        let errors = comparison.added_problems.into_iter().filter(|problem| {
+            problem.is_error() && problem.category() == ProblemCategory::Configuration
+        });
+        let (foreign, errors): (Vec<_>, Vec<_>) =
+            errors.partition(|problem| is_foreign(problem, batch));
         if !foreign.is_empty() {
             unverified.push("routes of other namespaces get new errors, which `torii plan` lists");
         }
@@ -120,10 +120,10 @@ fn is_foreign(problem: &ReportedProblem, batch: &Batch) -> bool {
     let versions = batch
         .changes
         .iter()
-        .flat_map(|own| [&own.before, &own.after]);
+        .flat_map(|change| [&change.before, &change.after]);
     let mut namespaces = versions
         .flatten()
-        .map(|own| SourceMeta::of(own).name.namespace);
+        .map(|resource| SourceMeta::of(resource).name.namespace);
     namespaces.all(|namespace| !key.name.ends_with(&format!(".{namespace}")))
 }
 
@@ -137,13 +137,14 @@ fn may_change_egress(change: &ResourceChange) -> bool {
         MeshHTTPRoute::DESCRIPTOR.name,
         MeshTCPRoute::DESCRIPTOR.name,
     ];
-    registry::by_name(kind).is_some_and(|own| own.policy.is_some() || own.is_target_ref_policy())
+    registry::by_name(kind)
+        .is_some_and(|descriptor| descriptor.policy.is_some() || descriptor.is_target_ref_policy())
         && !routes.contains(&kind)
 }
 
 fn has_update<K: Ord, V: PartialEq>(old: &imbl::OrdMap<K, V>, new: &imbl::OrdMap<K, V>) -> bool {
     old.iter()
-        .any(|(key, own)| new.get(key).is_some_and(|other| own != other))
+        .any(|(key, value)| new.get(key).is_some_and(|other| value != other))
 }
 
 fn changed_keys<'a, K: Ord, V: PartialEq>(

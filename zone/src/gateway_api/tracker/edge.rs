@@ -13,7 +13,7 @@ use torii_translate::{listener_uses, route_uses};
 /// Returns `Programmed` for an ancestor that has not accepted the object.
 pub(super) fn not_accepted(ancestor: &ParentStatus) -> ApiCondition {
     let accepted = find(&ancestor.conditions, ACCEPTED);
-    match accepted.filter(|own| own.status == ApiConditionStatus::Unknown) {
+    match accepted.filter(|condition| condition.status == ApiConditionStatus::Unknown) {
         Some(pending) => unknown(PROGRAMMED, reason::PENDING, &pending.message),
         None => ApiCondition::new(PROGRAMMED, false, reason::INVALID, "it is not accepted"),
     }
@@ -49,8 +49,8 @@ pub(super) fn uses(gateway: &ResolvedGateway, key: &ResourceKey, xds: &str) -> b
         return !routes.any(|route| route_uses(route, xds));
     }
     edge::policy_kind(key.kind.as_str()).is_none()
-        || users.flat_map(attached).any(|own| {
-            let policy = &own.policy.source.resource;
+        || users.flat_map(attached).any(|attached| {
+            let policy = &attached.policy.source.resource;
             policy.kind == key.kind.as_str() && *policy.name == *key.name
         })
 }

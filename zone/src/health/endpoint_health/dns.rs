@@ -81,7 +81,7 @@ impl Lookup {
         let is_own = |host: &String| {
             self.hostnames
                 .iter()
-                .any(|own| trim_trailing_dot(own) == trim_trailing_dot(host))
+                .any(|name| trim_trailing_dot(name) == trim_trailing_dot(host))
         };
         match evidence {
             Evidence::Unsupported => Some(Resolution::Unknown),

@@ -195,8 +195,8 @@ mod tests {
 
     #[test]
     fn agent_settings_replace_those_of_submitted_dataplane() {
-        let own = "transparentProxying: {redirectPortInbound: 1, ipFamilyMode: IPv4, reachableServices: [db]}";
-        for (agent, own, expected) in [
+        let settings = "transparentProxying: {redirectPortInbound: 1, ipFamilyMode: IPv4, reachableServices: [db]}";
+        for (agent, settings, expected) in [
             (
                 redirection("dualstack", true),
                 "",
@@ -209,11 +209,13 @@ mod tests {
             ),
             (
                 redirection("dualstack", false),
-                own,
+                settings,
                 json!({ "redirectPortOutbound": 15001, "reachableServices": ["db"] }),
             ),
         ] {
-            let text = agent.apply_to_submitted(&sidecar(own), &id("web")).unwrap();
+            let text = agent
+                .apply_to_submitted(&sidecar(settings), &id("web"))
+                .unwrap();
             let document: Value = serde_json::from_str(&text).unwrap();
             assert_eq!(document["networking"]["transparentProxying"], expected);
             let stored = parse_resource(&text, &id("web")).unwrap().spec;

@@ -155,9 +155,9 @@ fn only_rejection_of_canaries_alone_fails_candidate() {
         (rejecting.clone(), State::Baking),
         (stable(false), State::Failed),
     ] {
-        attempt.update_replicas(|own| {
+        attempt.update_replicas(|proxy| {
             Some(
-                if canaries.contains(own) {
+                if canaries.contains(proxy) {
                     &rejecting
                 } else {
                     &control
@@ -252,7 +252,7 @@ fn lost_canary_is_named_until_it_reconnects() {
     let attempt = &mut attempt(&json!([{}]));
     run(attempt, true);
     let first = attempt.canaries();
-    attempt.update_replicas(|own| healthy(own).filter(|_| !first.contains(own)));
+    attempt.update_replicas(|proxy| healthy(proxy).filter(|_| !first.contains(proxy)));
     attempt.fail("a cause".to_owned(), "");
     let unknown = attempt.status(true).unknown;
     assert!(

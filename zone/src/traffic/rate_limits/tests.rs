@@ -35,7 +35,13 @@ impl Fixture {
         }));
         let statuses = self.table.of(&gateway(name), now).check(&limits, now);
         let statuses = statuses.into_iter().flatten();
-        Vec::from_iter(statuses.map(|own| (own.refuses, own.remaining, own.until_reset.as_secs())))
+        Vec::from_iter(statuses.map(|status| {
+            (
+                status.refuses,
+                status.remaining,
+                status.until_reset.as_secs(),
+            )
+        }))
     }
 
     fn edge(&self) -> &GatewayLimits {
