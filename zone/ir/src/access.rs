@@ -107,10 +107,11 @@ impl AccessRules {
 
     /// Returns the rules that may override the one at `index`.
     pub fn overriding(&self, index: usize) -> impl Iterator<Item = &AccessRule> {
-        let own = self.rules.get(index);
+        let current = self.rules.get(index);
         let stronger = self.rules.iter().take(index);
-        stronger
-            .filter(move |rule| own.is_some_and(|own| own.client.is_compatible_with(&rule.client)))
+        stronger.filter(move |rule| {
+            current.is_some_and(|current| current.client.is_compatible_with(&rule.client))
+        })
     }
 
     /// Returns the rule that decides for a proxy of `mesh` with these tag sets, or `None` if no

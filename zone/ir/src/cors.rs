@@ -48,8 +48,8 @@ impl Route {
     ///
     /// A preflight has the method OPTIONS, and only names the method and the headers of the request.
     pub fn preflight_match(&self) -> Option<HttpMatch> {
-        let own = &self.matcher;
-        if self.cors().is_none() || own.method.is_none() && own.headers.is_empty() {
+        let matcher = &self.matcher;
+        if self.cors().is_none() || matcher.method.is_none() && matcher.headers.is_empty() {
             return None;
         }
         let condition = |name: &str, value| HeaderMatch {
@@ -57,12 +57,12 @@ impl Route {
             value,
         };
         let any = || ValueMatch::Regex(".+".to_owned());
-        let method = own.method.map(str::to_owned).map(ValueMatch::Exact);
+        let method = matcher.method.map(str::to_owned).map(ValueMatch::Exact);
         let required = [
             condition("origin", any()),
             condition(REQUEST_METHOD, method.unwrap_or_else(any)),
         ];
-        let announced = own.headers.iter().map(|header| {
+        let announced = matcher.headers.iter().map(|header| {
             let name = header.name.to_ascii_lowercase();
             if PREFLIGHT_HEADERS.contains(&&*name) || name.starts_with("x-forwarded-") {
                 return header.clone();
@@ -71,10 +71,10 @@ impl Route {
             condition(REQUEST_HEADERS, ValueMatch::Regex(listed))
         });
         Some(HttpMatch {
-            path: own.path.clone(),
+            path: matcher.path.clone(),
             method: Some("OPTIONS"),
             headers: required.into_iter().chain(announced).collect(),
-            query: own.query.clone(),
+            query: matcher.query.clone(),
         })
     }
 }

@@ -188,9 +188,9 @@ impl VirtualHost {
         let is_same = |other: &HttpPolicies| other.authentication == policies.authentication;
         let owner = || {
             self.routes.iter().find(|route| match &route.matcher.path {
-                PathMatch::Exact(own) => own == path,
-                PathMatch::Prefix(own) => path
-                    .strip_prefix(own.as_str())
+                PathMatch::Exact(exact) => exact == path,
+                PathMatch::Prefix(prefix) => path
+                    .strip_prefix(prefix.as_str())
                     .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
                 PathMatch::Regex(_) => !path.starts_with("/oauth2/"),
             })

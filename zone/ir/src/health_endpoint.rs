@@ -171,8 +171,8 @@ impl HealthEndpoint {
         fails: &impl Fn(&str, &Endpoint) -> bool,
     ) -> Option<(String, Option<String>)> {
         let endpoints = rule.clusters.iter().flat_map(|cluster| {
-            let own = gateway.endpoints_of(cluster).into_iter();
-            own.map(move |endpoint| (cluster, endpoint))
+            let endpoints = gateway.endpoints_of(cluster).into_iter();
+            endpoints.map(move |endpoint| (cluster, endpoint))
         });
         let (local, others): (Vec<_>, Vec<_>) =
             endpoints.partition(|(_, endpoint)| endpoint.counts_for_health(&gateway.zone));
@@ -212,7 +212,10 @@ impl Endpoint {
 
     /// Returns whether the health endpoints of the proxies in `zone` count the endpoint.
     pub fn counts_for_health(&self, zone: &str) -> bool {
-        let is_local = zone.is_empty() || self.zone().is_none_or(|own| own == zone);
+        let is_local = zone.is_empty()
+            || self
+                .zone()
+                .is_none_or(|endpoint_zone| endpoint_zone == zone);
         is_local && !self.tags.contains_key(Self::TERMINATING_TAG)
     }
 }

@@ -21,7 +21,7 @@ impl AllowedClients {
     pub fn allows(&self, mesh: &str, tag_sets: &[&Tags]) -> bool {
         let has_tag = |(key, value): (&str, &str)| {
             let mut values = tag_sets.iter().filter_map(|tags| tags.get(key));
-            values.any(|own| own == value)
+            values.any(|actual| actual == value)
         };
         self.clients.iter().any(|client| {
             client.mesh.as_ref().is_none_or(|expected| expected == mesh)

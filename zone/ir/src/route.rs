@@ -192,7 +192,7 @@ impl TieBreak {
     /// Returns the order of two routes, and the rule that decides it.
     fn compare(&self, other: &Self) -> (Ordering, &'static str) {
         match (self, other) {
-            (Self::Age(own), Self::Age(other)) => (own.cmp(other), "the older route comes first"),
+            (Self::Age(age), Self::Age(other)) => (age.cmp(other), "the older route comes first"),
             (Self::GatewayApi(_) | Self::Listed, _) | (_, Self::GatewayApi(_) | Self::Listed) => {
                 (Ordering::Equal, "")
             }
@@ -278,8 +278,8 @@ impl Route {
 
     fn gateway_api_order(&self, other: &Self) -> Option<(Ordering, &'static str)> {
         match (&self.tie_break, &other.tie_break) {
-            (TieBreak::GatewayApi(own), TieBreak::GatewayApi(order)) => {
-                Some(route_order::compare([(self, own), (other, order)]))
+            (TieBreak::GatewayApi(self_order), TieBreak::GatewayApi(order)) => {
+                Some(route_order::compare([(self, self_order), (other, order)]))
             }
             _ => None,
         }

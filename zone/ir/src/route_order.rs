@@ -42,11 +42,11 @@ impl RouteOrder {
 /// `HTTPRouteRule.matches` and `GRPCRouteRule.matches`).
 pub(crate) fn compare(routes: [(&Route, &RouteOrder); 2]) -> (Ordering, &'static str) {
     fn by<'a, K: Ord>(
-        [own, other]: [(&'a Route, &'a RouteOrder); 2],
+        [first, other]: [(&'a Route, &'a RouteOrder); 2],
         key: impl Fn(&'a Route, &'a RouteOrder) -> K,
         reason: &'static str,
     ) -> Option<(Ordering, &'static str)> {
-        let order = key(own.0, own.1).cmp(&key(other.0, other.1));
+        let order = key(first.0, first.1).cmp(&key(other.0, other.1));
         order.is_ne().then_some((order, reason))
     }
     let path_reason = match routes[0].1.grpc {

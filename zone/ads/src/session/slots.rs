@@ -113,7 +113,7 @@ impl SlotTransitions {
         for name in &self.retained {
             if requested
                 .get(SLOTS, name)
-                .is_some_and(|own| own.filters.is_empty())
+                .is_some_and(|slot| slot.filters.is_empty())
             {
                 snapshot.upsert(SLOTS, slot::render(name, SlotFilters::ALL));
             }
@@ -181,7 +181,7 @@ impl Session {
                 let needed = snapshot.get(SLOTS, name)?.filters;
                 (!needed.is_empty()).then(|| needed - held_filters(slots, name))
             });
-            needed.fold(SlotFilters::NONE, |all, own| all | own) - self.slots.rejected
+            needed.fold(SlotFilters::NONE, |all, filters| all | filters) - self.slots.rejected
         } else {
             SlotFilters::ALL
         };

@@ -131,8 +131,8 @@ async fn application_gets_exact_path_and_its_own_address_as_host() {
         sender.send(format!("{host}{}", request.uri())).unwrap();
     };
     let port = serve(Router::new().fallback(record)).await;
-    let own = format!("127.0.0.1:{port}");
-    for (host, expected) in [(DEFAULT_HOST, own.as_str()), ("shop.test", "shop.test")] {
+    let address = format!("127.0.0.1:{port}");
+    for (host, expected) in [(DEFAULT_HOST, address.as_str()), ("shop.test", "shop.test")] {
         assert_eq!(run(format!("{port}/a/../b%20c?d='"), host).await, 200);
         let request = requests.recv().await.unwrap();
         assert_eq!(request, format!("{expected}/a/../b%20c?d='"));

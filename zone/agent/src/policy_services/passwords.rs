@@ -191,8 +191,8 @@ impl PasswordChecker {
     fn hash_of<'a>(&self, users: &[(&str, &'a str)], user: &str) -> Option<(&'a str, bool)> {
         let [low, high, ..] = *self.digest([user.as_bytes()]).as_bytes();
         let other = usize::from(u16::from_le_bytes([low, high])).checked_rem(users.len())?;
-        let own = users.iter().position(|(name, _)| *name == user);
-        Some((users[own.unwrap_or(other)].1, own.is_some()))
+        let position = users.iter().position(|(name, _)| *name == user);
+        Some((users[position.unwrap_or(other)].1, position.is_some()))
     }
 
     async fn run(self: Arc<Self>, check: Check) {

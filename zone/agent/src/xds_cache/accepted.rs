@@ -189,8 +189,8 @@ impl AcceptedConfig {
             return;
         };
         let mut others = std::mem::take(&mut state.saved);
-        let own = self.types.entry(response.type_url.clone()).or_default();
-        drop_from(response.resources.as_slice(), &own.saved, &mut others);
+        let of_type = self.types.entry(response.type_url.clone()).or_default();
+        drop_from(response.resources.as_slice(), &of_type.saved, &mut others);
         self.types.entry(other.to_owned()).or_default().saved = others;
     }
 

@@ -37,7 +37,7 @@ impl AddressRule {
 
     /// Returns whether the addresses of `range` pass that are in no narrower range of the rule.
     pub fn admits_rest_of(&self, range: IpNet) -> bool {
-        let covers = |list: &[IpNet]| list.iter().any(|own| own.contains(&range));
+        let covers = |list: &[IpNet]| list.iter().any(|network| network.contains(&range));
         (self.allow.is_empty() || covers(&self.allow)) && !covers(&self.deny)
     }
 }

@@ -144,10 +144,10 @@ impl ServerCertificate {
     /// Returns the Unix time in seconds until which `previous` must be served in place of this one: if
     /// at `now` this one is not valid yet, and `previous` is valid.
     pub fn postponed_until(&self, previous: &Self, now: i64) -> Option<i64> {
-        let (own, previous) = (self.validity()?, previous.validity()?);
+        let (validity, previous) = (self.validity()?, previous.validity()?);
         let is_valid =
             (previous.not_before.timestamp()..=previous.not_after.timestamp()).contains(&now);
-        Some(own.not_before.timestamp()).filter(|start| is_valid && now < *start)
+        Some(validity.not_before.timestamp()).filter(|start| is_valid && now < *start)
     }
 
     /// Checks this certificate against the last known good version that the zone has kept.
@@ -157,10 +157,12 @@ impl ServerCertificate {
     /// [while it must be served](Self::postponed_until).
     pub fn check_started(&self, last_known_good: &Self) -> Result<(), String> {
         match (self.validity(), last_known_good.validity()) {
-            (Some(own), Some(previous)) if own.not_before > previous.not_before => Err(format!(
-                "the certificate is not valid before {}",
-                own.not_before
-            )),
+            (Some(validity), Some(previous)) if validity.not_before > previous.not_before => {
+                Err(format!(
+                    "the certificate is not valid before {}",
+                    validity.not_before
+                ))
+            }
             _ => Ok(()),
         }
     }

@@ -45,7 +45,7 @@ fn closed_routes(response: &SessionResponse) -> Vec<bool> {
     let routes = table.virtual_hosts[0].routes.iter();
     routes
         .map(
-            |route| matches!(&route.action, Some(Action::DirectResponse(own)) if own.status == 500),
+            |route| matches!(&route.action, Some(Action::DirectResponse(response)) if response.status == 500),
         )
         .collect()
 }

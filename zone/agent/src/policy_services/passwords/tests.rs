@@ -48,8 +48,8 @@ async fn only_remembered_password_from_same_address_needs_no_thread() {
 /// The test's runtime has one thread, so no check starts before the test waits.
 #[tokio::test]
 async fn flood_fills_its_own_queue_and_takes_turns_with_others() {
-    let (own, other) = (hash("right"), hash("right"));
-    let (flooded, calm) = ([("ann", &*own)], [("ann", &*other)]);
+    let (flooded_hash, other) = (hash("right"), hash("right"));
+    let (flooded, calm) = ([("ann", &*flooded_hash)], [("ann", &*other)]);
     for (level, length) in QUEUE_LENGTHS.into_iter().enumerate() {
         let checker = PasswordChecker::new(1).unwrap();
         let flood = (0..100).map(|number: u8| {
