@@ -131,10 +131,11 @@ impl RouteBackends<'_, '_> {
         self.reader
             .inputs
             .insert(ResolverInput::BackendTls(service.clone()));
-        let policy = self
-            .policies
-            .of_port(service, port_name)
-            .filter(|_| takes_policy(usage));
+        let policy = if takes_policy(usage) {
+            self.policies.of_port(service, port_name)
+        } else {
+            None
+        };
         // On other routes, the client can do the handshake.
         if policy.is_none()
             && matches!(usage, BackendUse::Http | BackendUse::Grpc)
@@ -403,9 +404,11 @@ pub(crate) fn local_service(
         ),
         None => return None,
     };
-    let policy = policies
-        .of_port(&used.service, &port.name)
-        .filter(|_| takes_policy(used.usage));
+    let policy = if takes_policy(used.usage) {
+        policies.of_port(&used.service, &port.name)
+    } else {
+        None
+    };
     let mut endpoints = port.endpoints.clone();
     endpoints.retain(|endpoint| (1..=65_535).contains(&endpoint.port));
     if endpoints.iter().any(|endpoint| !endpoint.is_terminating) {

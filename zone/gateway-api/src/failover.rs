@@ -183,8 +183,11 @@ impl RemotePort {
         let hosts = spec.addresses.into_iter().filter(is_host);
         let (unusable, addresses): (Vec<_>, Vec<_>) = hosts.partition(|host| is_localhost(host));
         let services = spec.services.into_iter();
+        if spec.port == 0 {
+            return None;
+        }
         Some(Self {
-            gateway: NamespacedName::parse(&spec.gateway).filter(|_| spec.port != 0)?,
+            gateway: NamespacedName::parse(&spec.gateway)?,
             zone: zone.into(),
             mesh: mesh.into(),
             addresses: addresses.into(),

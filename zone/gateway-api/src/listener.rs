@@ -51,7 +51,11 @@ impl CheckedListener {
         let field = format!("spec.listeners[{index}]");
         let protocol = protocol(spec).map_err(|failure| failure.at(&field));
         let has_hostname = !matches!(protocol, Ok(ListenerProtocol::Tcp | ListenerProtocol::Udp));
-        let written = spec.hostname.as_deref().filter(|_| has_hostname);
+        let written = if has_hostname {
+            spec.hostname.as_deref()
+        } else {
+            None
+        };
         let hostname = hostname::normalize(written.unwrap_or_default());
         let mut listener = Self {
             rules: AttachmentRules {
@@ -263,7 +267,10 @@ impl CheckedListener {
 
     /// Returns the listener, without routes, if it has its port and hostname. It may lack a certificate.
     pub(crate) fn accepted(&self) -> Option<&ResolvedListener> {
-        self.resolved.as_ref().filter(|_| self.is_accepted())
+        if !self.is_accepted() {
+            return None;
+        }
+        self.resolved.as_ref()
     }
 
     /// Returns the listener, without routes, if it can be served.
@@ -276,7 +283,10 @@ impl CheckedListener {
     /// Returns the order that the listener waits for, if nothing else is wrong with it.
     pub(crate) fn pending(&self) -> Option<&ApiFailure> {
         let is_pending = self.is_accepted() && self.unresolved.iter().all(ApiFailure::is_pending);
-        self.unresolved.first().filter(|_| is_pending)
+        if !is_pending {
+            return None;
+        }
+        self.unresolved.first()
     }
 
     pub(crate) fn has_unresolved_refs(&self) -> bool {

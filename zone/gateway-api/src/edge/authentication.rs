@@ -132,7 +132,9 @@ impl PolicyReader<'_, '_> {
                 cause.unwrap_or_default()
             )));
         }
-        if let Some(cause) = cause.filter(|_| self.warnings.is_empty()) {
+        if let Some(cause) = cause
+            && self.warnings.is_empty()
+        {
             let time = found.fetched_at.as_deref().unwrap_or_default();
             let message = format!(
                 "spec.{field}: the keys of {issuer} from {time} stay in use, because fetching fails: {cause}"

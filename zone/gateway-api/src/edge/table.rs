@@ -332,8 +332,9 @@ impl RouteBackends<'_, '_> {
             let cause = failures
                 .first()
                 .map(|failure| failure.message.as_str().into());
-            self.failures
-                .extend(failures.into_iter().filter(|_| is_filter));
+            if is_filter {
+                self.failures.extend(failures);
+            }
             match target {
                 BackendTarget::Invalid => Err(cause.unwrap_or_else(|| {
                     format!("{field}: the BackendTLSPolicy of the Service is invalid").into()

@@ -260,9 +260,12 @@ impl GatewayResolver {
                     .iter()
                     .filter(|(name, _)| section.is_none() || *name == section)
                     .collect();
-                let missing = section
-                    .filter(|_| selected.is_empty())
-                    .map(|name| not_found(&format!("has no listener or rule named {name}")));
+                let missing = match section {
+                    Some(name) if selected.is_empty() => {
+                        Some(not_found(&format!("has no listener or rule named {name}")))
+                    }
+                    _ => None,
+                };
                 let failure = missing.or(conflict).or_else(|| {
                     service_failure(policy, selected.iter().flat_map(|(_, attached)| *attached))
                 });

@@ -166,7 +166,10 @@ impl GatewayResolver {
         let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
         let attached = self.edge.traffic_policies(&meta.key, None, levels);
         let policy = GlobalTraffic::of_gateway(&attached)?;
-        let spec = policy.failover.as_ref().filter(|_| meta.is_global)?;
+        if !meta.is_global {
+            return None;
+        }
+        let spec = policy.failover.as_ref()?;
         let port = spec.port.unwrap_or(Failover::DEFAULT_PORT);
         let user = self.gateways.get(name)?.claims.served_on(port);
         let conflict =
@@ -311,17 +314,22 @@ impl GatewayResolver {
         failover: &ResolvedFailover,
     ) -> Option<ApiFailure> {
         let backends = self.backends.get(name)?;
-        let routed = backends.services.keys().filter(|_| failover.sends());
-        let routed = routed.filter(|used| used.scope != FailoverScope::Excluded);
-        let services = routed.filter_map(|used| {
-            let why = obstacle(used, &self.objects, &self.policies)?;
-            Some(format!("{used} {why}"))
-        });
+        let mut all = BTreeSet::new();
+        if failover.sends() {
+            for used in backends.services.keys() {
+                if used.scope != FailoverScope::Excluded
+                    && let Some(why) = obstacle(used, &self.objects, &self.policies)
+                {
+                    all.insert(format!("{used} {why}"));
+                }
+            }
+        }
         // The mesh reaches other zones too, but does not always keep to a list of them.
-        let in_mesh = backends.mesh_services.keys();
-        let in_mesh = in_mesh.filter(|_| failover.targets != ZoneList::Any);
-        let in_mesh = in_mesh.map(|(service, _)| format!("{service} is reached through the mesh"));
-        let all: BTreeSet<_> = services.chain(in_mesh).collect();
+        if failover.targets != ZoneList::Any {
+            for (service, _) in backends.mesh_services.keys() {
+                all.insert(format!("{service} is reached through the mesh"));
+            }
+        }
         let more = (all.len() > MAX_NAMED_BACKENDS).then(|| "and more".to_owned());
         let named = Vec::from_iter(all.into_iter().take(MAX_NAMED_BACKENDS).chain(more));
         let message = format!(

@@ -213,8 +213,10 @@ impl GatewayResolver {
         }
         for (listener, is_passthrough) in &attached.attachment.listeners {
             self.dirty_owners.insert(listener.0.clone());
-            let terminated = attached.terminated.as_ref().filter(|_| !is_passthrough);
-            let route = terminated.unwrap_or(&attached.route);
+            let route = match &attached.terminated {
+                Some(terminated) if !is_passthrough => terminated,
+                _ => &attached.route,
+            };
             let routes = self.listener_routes.entry(listener.clone()).or_default();
             if is_added {
                 routes.served.insert(route.resource.clone(), route.clone())
