@@ -46,10 +46,12 @@ impl MeshIndex {
             &context.ingress_routes.external,
         ];
         let remote_services = remote_services.into_iter().filter_map(|all| all.get(mesh));
-        let names = externals.chain(remote_services.flat_map(OrdMap::keys));
-        let names = names.filter(|_| settings.uses_zone_egress());
-        let names = names.chain(tables.mesh_services.external_names());
-        let names: BTreeSet<Arc<str>> = names.cloned().collect();
+        let mut names: BTreeSet<Arc<str>> = BTreeSet::new();
+        if settings.uses_zone_egress() {
+            names.extend(externals.cloned());
+            names.extend(remote_services.flat_map(OrdMap::keys).cloned());
+        }
+        names.extend(tables.mesh_services.external_names().cloned());
         let upstreams = self.egress_upstreams(&names, proxy, context);
         let requested = self.requested_tags(context);
         let services = names.into_iter().filter_map(|name| {

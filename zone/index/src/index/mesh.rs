@@ -280,10 +280,10 @@ impl MeshIndex {
         services: &BTreeSet<Arc<str>>,
         affected: &mut AffectedProxies,
     ) {
-        let unrestricted = self
-            .dependents
-            .unrestricted()
-            .filter(|_| !services.is_empty());
+        if services.is_empty() {
+            return;
+        }
+        let unrestricted = self.dependents.unrestricted();
         let explicit = services
             .iter()
             .flat_map(|service| self.dependents.explicit(service));

@@ -128,9 +128,15 @@ impl MeshServices {
             std::mem::take(&mut self.stale),
             std::mem::take(&mut self.released),
         );
-        let selecting = self.selections.iter().filter(|_| !stale.is_empty());
-        let selecting = selecting.filter(|(_, selected)| !selected.is_disjoint(&stale));
-        for key in stale.iter().chain(selecting.map(|(key, _)| key)) {
+        let mut keys: Vec<_> = stale.iter().collect();
+        if !stale.is_empty() {
+            for (key, selected) in &self.selections {
+                if !selected.is_disjoint(&stale) {
+                    keys.push(key);
+                }
+            }
+        }
+        for key in keys {
             names.extend(
                 catalog
                     .ports_of(key)

@@ -28,7 +28,10 @@ pub(super) struct Reachability {
 
 impl Reachability {
     pub(super) fn of(proxy: &SidecarProxy, tables: &Tables) -> Self {
-        let Some(settings) = proxy.transparent_proxying().filter(|_| proxy.uses_vips()) else {
+        if !proxy.uses_vips() {
+            return Self::default();
+        }
+        let Some(settings) = proxy.transparent_proxying() else {
             return Self::default();
         };
         let mode = tables.settings().services_mode();

@@ -54,23 +54,25 @@ impl ExportedMesh {
     pub(crate) fn available_services(&self) -> impl Iterator<Item = AvailableService> {
         self.services.iter().flat_map(|service| {
             let mut counts: BTreeMap<Tags, u32> = BTreeMap::new();
-            let internal = service
-                .internal
-                .iter()
-                .filter(|_| self.advertises_tags)
-                .flat_map(|internal_service| &internal_service.endpoints);
-            let internal = internal.map(|endpoint| Tags::from(&endpoint.tags));
-            let gateways = service.gateways.iter().map(|endpoint| {
+            if self.advertises_tags
+                && let Some(internal) = &service.internal
+            {
+                for endpoint in &internal.endpoints {
+                    *counts.entry(Tags::from(&endpoint.tags)).or_default() += 1;
+                }
+            }
+            for endpoint in &service.gateways {
                 let mut tags = Tags::from(&endpoint.tags);
                 tags.insert(MESH.to_owned(), self.name.as_ref().to_owned());
-                tags
-            });
-            for tags in internal.chain(gateways) {
                 *counts.entry(tags).or_default() += 1;
             }
             let internal = counts.into_iter().map(|(tags, count)| (tags, count, false));
-            let external = service.external.iter().filter(|_| self.advertises_tags);
-            let external = external.map(|tags| (tags.clone(), 1, true));
+            let advertised = if self.advertises_tags {
+                &service.external[..]
+            } else {
+                &[]
+            };
+            let external = advertised.iter().map(|tags| (tags.clone(), 1, true));
             let all = internal.chain(external);
             all.map(|(tags, instances, external_service)| AvailableService {
                 tags,

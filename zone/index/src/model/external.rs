@@ -89,7 +89,10 @@ impl IndexedExternalService {
     /// Returns the IP address and port at which sidecars intercept the service's traffic. Returns
     /// `None` for a hostname, and for an address that is never redirected.
     pub(crate) fn intercepted_address(&self) -> Option<SocketAddr> {
-        let (host, port) = self.host_and_port().filter(|_| self.has_host_dns_entry)?;
+        if !self.has_host_dns_entry {
+            return None;
+        }
+        let (host, port) = self.host_and_port()?;
         let ip = host.parse::<IpAddr>().ok()?.to_canonical();
         let is_redirected = !ip.is_loopback() && !ip.is_unspecified();
         is_redirected.then_some(SocketAddr::new(ip, port.try_into().ok()?))

@@ -82,8 +82,9 @@ fn convert_tls(tls: &ExternalTls, first_host: Option<&str>) -> Tls {
     let skips_names = matches!(mode, SkipSan | SkipAll);
     let first_name = first_host.filter(|host| host.parse::<IpAddr>().is_err());
     let first_name = first_name.map(|host| host.trim_end_matches('.').to_owned());
-    let source = |source: Option<ExternalDataSource>, is_used: bool| {
-        source.filter(|_| is_used).map(|source| source.to_proto())
+    let source = |source: Option<ExternalDataSource>, is_used: bool| match source {
+        Some(source) if is_used => Some(source.to_proto()),
+        _ => None,
     };
     Tls {
         enabled: true,

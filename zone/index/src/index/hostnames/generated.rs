@@ -45,7 +45,10 @@ impl GeneratedHostnames {
     fn service(&self, lease: &Arc<str>) -> Option<&Resource> {
         let first = (lease.clone(), ResourceKey::new("", "", ""));
         let (found, key) = self.by_lease.range(first..).next()?;
-        self.table.service(key).filter(|_| found == lease)
+        if found != lease {
+            return None;
+        }
+        self.table.service(key)
     }
 
     /// Marks the service that has this lease, if any, for recomputation.

@@ -55,9 +55,11 @@ impl MeshIndex {
         };
         let (tables, proxy) = (&self.tables, inputs.sidecar.unpack(self.id(name)));
         let routed = tables.backend_services(inputs.matched.iter());
-        let listed = proxy
-            .reachable_services()
-            .filter(|_| !inputs.sidecar.has_backend_refs);
+        let listed = if inputs.sidecar.has_backend_refs {
+            None
+        } else {
+            proxy.reachable_services()
+        };
         let reaches = |is_selected: &dyn Fn(&str) -> bool| {
             inputs.sidecar.is_client
                 && listed.is_none_or(|listed| {

@@ -38,7 +38,7 @@ impl MeshIndex {
             return None;
         }
         let reachable = Reachability::of(proxy, &self.tables);
-        let allocated = hostnames.filter(|_| proxy.uses_vips());
+        let allocated = if proxy.uses_vips() { hostnames } else { None };
         let hostnames =
             allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(&reachable));
         let cross_mesh_targets = allocated

@@ -115,8 +115,10 @@ impl<'a> BackendInputs<'a> {
             let is_usable =
                 port.kind == TargetKind::MeshService || spec.state == MeshServiceState::Available;
             let has_port = spec.ports.iter().any(|other| other.port == port.port);
-            let zone = member.remote_zone(&self.context.zone);
-            let zone = zone.filter(|_| is_usable && has_port)?;
+            if !is_usable || !has_port {
+                return None;
+            }
+            let zone = member.remote_zone(&self.context.zone)?;
             Some((zone, ProxyConnection::of(&member.labels)))
         });
         let mut zones: Vec<_> = zones.collect();

@@ -62,9 +62,10 @@ impl ServiceMembers {
         dataplane: &IndexedDataplane,
         present: bool,
     ) -> Vec<Arc<str>> {
-        let sidecar = dataplane.sidecar.as_ref();
-        let Some(PackedSidecar { labels, .. }) = sidecar.filter(|_| !self.by_service.is_empty())
-        else {
+        if self.by_service.is_empty() {
+            return Vec::new();
+        }
+        let Some(PackedSidecar { labels, .. }) = dataplane.sidecar.as_ref() else {
             return Vec::new();
         };
         let tag_sets = || {

@@ -201,10 +201,14 @@ impl Targets<'_> {
         let listeners = gateway.listeners.of_gateway();
         let names: Vec<&str> = listeners.map(|listener| &*listener.name).collect();
         (!section.is_empty() && !names.contains(&section)).then(|| {
-            let names = names.into_iter().filter(|_| is_visible).map(str::to_owned);
+            let visible = if is_visible {
+                names.into_iter().map(str::to_owned).collect()
+            } else {
+                Vec::new()
+            };
             Mismatch::Section(
                 format!("Gateway {name} serves no listener {section}"),
-                names.collect(),
+                visible,
             )
         })
     }
@@ -355,15 +359,21 @@ fn missing_route(
             "{kind} {name} not found, or not accepted by a Gateway of this mesh"
         ))),
         Some(first) if has_rule(first) || routes.any(has_rule) => None,
-        Some(first) => Some(Mismatch::Section(
-            format!("{kind} {name} has no valid rule named {section}"),
-            first
-                .rules
-                .iter()
-                .filter_map(|rule| rule.name.as_deref())
-                .filter(|_| is_visible)
-                .map(str::to_owned)
-                .collect(),
-        )),
+        Some(first) => {
+            let visible = if is_visible {
+                first
+                    .rules
+                    .iter()
+                    .filter_map(|rule| rule.name.as_deref())
+                    .map(str::to_owned)
+                    .collect()
+            } else {
+                Vec::new()
+            };
+            Some(Mismatch::Section(
+                format!("{kind} {name} has no valid rule named {section}"),
+                visible,
+            ))
+        }
     }
 }

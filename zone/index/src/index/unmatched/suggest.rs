@@ -221,7 +221,9 @@ impl Targets<'_> {
             ) {
                 let namespace = service_namespace(tag);
                 all.push(Candidate::object(TargetKind::MeshService, tag, namespace));
-                if let Some((name, _)) = tag.split_once('_').filter(|_| namespace.is_some()) {
+                if let Some((name, _)) = tag.split_once('_')
+                    && namespace.is_some()
+                {
                     all.push(Candidate::object(TargetKind::Service, name, namespace));
                 }
             }
@@ -246,16 +248,13 @@ impl Targets<'_> {
             .mesh
             .groups()
             .filter(|group| viewer.sees(group.namespace()));
-        let delegated = self
-            .delegated_gateways()
-            .iter()
-            .filter(|_| viewer.sees(None));
-        for (key, value) in groups
-            .flat_map(|group| group.listener_tags())
-            .chain(delegated)
-            .flatten()
-        {
+        for (key, value) in groups.flat_map(|group| group.listener_tags()).flatten() {
             pairs.insert((key.as_str(), value.as_str()));
+        }
+        if viewer.sees(None) {
+            for (key, value) in self.delegated_gateways().iter().flatten() {
+                pairs.insert((key.as_str(), value.as_str()));
+            }
         }
         for one in self.candidates(TargetKind::MeshService) {
             if one.kind == TargetKind::MeshService
