@@ -113,7 +113,11 @@ impl MatchedRoute<'_> {
         let fault = forward.traffic.fault.as_ref();
         let fault = fault.map(ir::FaultInjection::applied_tag);
         let tags = format!("{}{}", self.table.tags_header, fault.unwrap_or_default());
-        let tags = Some(&tags).filter(|_| !first.is_some_and(ir::Target::is_external));
+        let tags = if first.is_some_and(ir::Target::is_external) {
+            None
+        } else {
+            Some(&tags)
+        };
         let mut request_edits = vec![EditTrace {
             kind: tags.map_or(EditKind::Remove, |_| EditKind::Set),
             name: TAGS.to_owned(),

@@ -222,8 +222,16 @@ fn evaluate_request<'a>(
         .extend(faults.map(|faults| format!("faults for every request: {faults}")));
     // Challenges, the health endpoint, the guard and the paths of logins come before the host's other routes.
     let challenge = edge::challenge_reply(host, &headers);
-    let health = HealthCheck::of(host, &headers).filter(|_| challenge.is_none());
-    reached.health = health.filter(|_| normalize::reject_upgrade(request, &rules).is_none());
+    let health = if challenge.is_none() {
+        HealthCheck::of(host, &headers)
+    } else {
+        None
+    };
+    reached.health = if normalize::reject_upgrade(request, &rules).is_none() {
+        health
+    } else {
+        None
+    };
     let own_reply = challenge
         .or_else(|| Some(health?.reply(gateway, |_, _| false)))
         .or_else(|| normalize::reject_ambiguous_path(host, &headers));
@@ -238,10 +246,10 @@ fn evaluate_request<'a>(
     };
     let has_catch_all = !host.faults.is_empty() || *host.policies != ir::HttpPolicies::default();
     let is_routed = has_own_route || has_catch_all || route.is_some();
-    if let Some(reply) = normalize::reject_upgrade(request, &rules)
-        .filter(|_| is_routed)
-        .or(own_reply)
-    {
+    if is_routed && let Some(reply) = normalize::reject_upgrade(request, &rules) {
+        return RequestOutcome::Answered(reply);
+    }
+    if let Some(reply) = own_reply {
         return RequestOutcome::Answered(reply);
     }
     reached.route = route;

@@ -108,8 +108,11 @@ fn evaluate_request(
     let vip_outbound = tags
         .as_ref()
         .map(|tags| ServedOutbound::for_vip(&address_text, port, tags));
-    let generated = AddressOutbound::find(view, SocketAddr::new(address, port));
-    let generated = generated.filter(|_| !view.proxy.own_ips().contains(&address));
+    let generated = if view.proxy.own_ips().contains(&address) {
+        None
+    } else {
+        AddressOutbound::find(view, SocketAddr::new(address, port))
+    };
     let generated = generated.as_ref().map(AddressOutbound::served);
     let Some(outbound) = configured.or(vip_outbound).or(generated) else {
         return no_listener_outcome(
@@ -257,8 +260,8 @@ fn route_outcome(
                 "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
             );
         }
-        if let Some(path) =
-            http_path::resolve_dot_segments(&request.target).filter(|_| http.normalizes_path)
+        if let Some(path) = http_path::resolve_dot_segments(&request.target)
+            && http.normalizes_path
         {
             headers.path = path;
         }
@@ -345,11 +348,10 @@ fn route_outcome(
             &mut explanation.notes,
             report,
         );
-        let denial = trace
-            .gateway
-            .as_ref()
-            .and_then(|gateway| context.cross_mesh_denial(gateway, query.request.host()));
-        if let Some(reason) = denial.filter(|_| trace.problem.is_none()) {
+        if let Some(gateway) = &trace.gateway
+            && let Some(reason) = context.cross_mesh_denial(gateway, query.request.host())
+            && trace.problem.is_none()
+        {
             trace.gateway = None;
             trace.problem = Some(BackendProblem {
                 status: Some(403),

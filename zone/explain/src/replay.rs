@@ -222,7 +222,11 @@ pub fn sampled_routes(
         };
         let services = evaluation.outcome.backends().iter();
         let services = BTreeSet::from_iter(services.map(|backend| &backend.service));
-        let only = services.first().filter(|_| services.len() == 1);
+        let only = if services.len() == 1 {
+            services.first()
+        } else {
+            None
+        };
         let sampled = SampledRoute {
             mesh: mesh.to_owned(),
             gateway: name.to_owned(),

@@ -207,22 +207,20 @@ fn telemetry_notes(
         .proxies
         .translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
     let logs = proxy.chain_logs.get(&chain.log_key()).into_iter().flatten();
-    let is_http = matches!(chain.traffic, Traffic::Http { .. });
-    // Only a MeshTrace has a collector of its own.
-    let tracing = proxy
-        .tracing
-        .iter()
-        .filter(|_| is_http)
-        .filter_map(|tracing| {
+    let mut notes: Vec<String> = logs
+        .map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
+        .collect();
+    if matches!(chain.traffic, Traffic::Http { .. }) {
+        // Only a MeshTrace has a collector of its own.
+        notes.extend(proxy.tracing.iter().filter_map(|tracing| {
             let collector = proxy
                 .collectors
                 .iter()
                 .find(|collector| collector.cluster == tracing.cluster)?;
             Some(describe_tracing(tracing, collector))
-        });
-    logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
-        .chain(tracing)
-        .collect()
+        }));
+    }
+    notes
 }
 
 #[cfg(test)]

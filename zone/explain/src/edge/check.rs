@@ -354,7 +354,10 @@ pub(crate) fn challenge_reply(host: &VirtualHost, headers: &Headers) -> Option<L
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let name = host_and_port(&headers.authority).0.to_ascii_lowercase();
-    let challenge = host.challenges.get(name.as_str()).filter(|_| is_token)?;
+    if !is_token {
+        return None;
+    }
+    let challenge = host.challenges.get(name.as_str())?;
     let reason = format!(
         "the gateway answers the challenges of {}, without any policy",
         challenge.source.resource

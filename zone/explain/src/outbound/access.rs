@@ -38,7 +38,10 @@ pub(super) fn verdict(
         .flatten()
         .find(|all| all.action != PermissionAction::Deny);
     if let Some(decision) = allowing {
-        let Source { resource, field } = decision.source.as_ref().filter(|_| decision.by_rules)?;
+        if !decision.by_rules {
+            return None;
+        }
+        let Source { resource, field } = decision.source.as_ref()?;
         let shadow = match decision.action {
             PermissionAction::AllowWithShadowDeny => ", and counted as a shadow denial",
             _ => "",
@@ -105,10 +108,8 @@ pub(super) fn passthrough_denial(
     if let Some(rule) = candidates.clone().find(matches) {
         let Source { resource, field } = &rule.source;
         notes.push(format!("allowed by {field} of {resource}"));
-    } else if let Some(rule) = candidates
-        .clone()
-        .find(is_network)
-        .filter(|_| address.is_none())
+    } else if let Some(rule) = candidates.clone().find(is_network)
+        && address.is_none()
     {
         let resource = &rule.source.resource;
         notes.push(format!(

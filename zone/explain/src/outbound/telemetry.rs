@@ -29,9 +29,13 @@ pub(super) fn notes(
         http,
         report,
     );
-    let tracing = ProxyTracing::new(&proxy, &view.matched, report).filter(|_| http.is_some());
-    let tracing =
-        tracing.map(|found| describe_tracing(&found.for_sidecar("OUTBOUND"), &found.collector));
+    let tracing = match ProxyTracing::new(&proxy, &view.matched, report) {
+        Some(found) if http.is_some() => Some(describe_tracing(
+            &found.for_sidecar("OUTBOUND"),
+            &found.collector,
+        )),
+        _ => None,
+    };
     let patches = proxy_patch::mesh::translate(&view.matched, report);
     let patches = patches.iter().map(|patches| {
         let policy = &patches.source.resource;
