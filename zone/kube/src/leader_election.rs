@@ -85,10 +85,10 @@ fn holder_spec(before: LeaseSpec, identity: &str, now: Timestamp) -> LeaseSpec {
     LeaseSpec {
         holder_identity: Some(identity.to_owned()),
         lease_duration_seconds: Some(LEASE_DURATION_SECS),
-        acquire_time: before
-            .acquire_time
-            .filter(|_| is_holder)
-            .or_else(|| Some(now.clone())),
+        acquire_time: match before.acquire_time {
+            Some(time) if is_holder => Some(time),
+            _ => Some(now.clone()),
+        },
         renew_time: Some(now),
         lease_transitions: Some(transitions.saturating_add(i32::from(!is_holder))),
         ..LeaseSpec::default()

@@ -69,11 +69,13 @@ impl WatchScope {
         match spec {
             Value::Array(items) => items.iter().find_map(|item| self.refusal_in(item)),
             Value::Object(fields) => {
-                let namespace = fields.get("namespace").and_then(Value::as_str);
-                let referenced = namespace.filter(|_| fields.contains_key("name"));
-                referenced
-                    .and_then(|namespace| self.refusal(namespace))
-                    .or_else(|| fields.values().find_map(|value| self.refusal_in(value)))
+                if fields.contains_key("name")
+                    && let Some(namespace) = fields.get("namespace").and_then(Value::as_str)
+                    && let Some(refusal) = self.refusal(namespace)
+                {
+                    return Some(refusal);
+                }
+                fields.values().find_map(|value| self.refusal_in(value))
             }
             _ => None,
         }

@@ -238,8 +238,10 @@ impl Controller {
             self.writer.deadline(now),
             self.gate.deadline(),
         ];
-        let first = deadlines.into_iter().flatten().min();
-        first.filter(|_| self.awaited.is_empty())
+        if !self.awaited.is_empty() {
+            return None;
+        }
+        deadlines.into_iter().flatten().min()
     }
 
     /// Starts the watches that a cluster without Torii Gateways and policies does not need.

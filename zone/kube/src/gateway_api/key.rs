@@ -175,9 +175,10 @@ impl WatchedKind {
     /// Returns the key of the object that a resource with this name is made from.
     pub(super) fn key_of_resource(self, resource: &str) -> WatchedKey {
         let is_namespaced = !matches!(self, Self::GatewayClass | Self::Namespace);
-        let parts = resource.rsplit_once('.').filter(|_| is_namespaced);
-        let (name, namespace) = parts.unwrap_or((resource, ""));
-        self.key(namespace, name)
+        match resource.rsplit_once('.') {
+            Some((name, namespace)) if is_namespaced => self.key(namespace, name),
+            _ => self.key("", resource),
+        }
     }
 }
 

@@ -197,8 +197,11 @@ async fn outdated(
     client: &Client,
     cache: &ClusterCache,
 ) -> Result<Vec<Arc<str>>, ApiError> {
-    let only = namespaces.first().filter(|_| namespaces.len() == 1);
-    let objects: Vec<PartialObjectMeta> = list(client, kind, only.map(|name| &**name)).await?;
+    let only = match namespaces.first() {
+        Some(namespace) if namespaces.len() == 1 => Some(&**namespace),
+        _ => None,
+    };
+    let objects: Vec<PartialObjectMeta> = list(client, kind, only).await?;
     let mut listed: BTreeMap<&str, BTreeSet<_>> = BTreeMap::new();
     for meta in objects.iter().map(|object| &object.metadata) {
         let [namespace, name, uid] = [&meta.namespace, &meta.name, &meta.uid]

@@ -110,7 +110,10 @@ impl StatusReports {
         rejection: Option<&ObjectRejection>,
         now: Timestamp,
     ) -> Option<Value> {
-        let object = cache.api_object(key).filter(|_| key.kind.has_status())?;
+        if !key.kind.has_status() {
+            return None;
+        }
+        let object = cache.api_object(key)?;
         let mut patch = StatusPatch::new(object, now);
         let rejection = rejection.filter(|rejection| rejection.generation == object.generation);
         let status = match rejection {
@@ -159,7 +162,9 @@ impl StatusReports {
                 patch.set_parents(false, ancestors, |ancestor| {
                     cache.ancestor_owner(key, ancestor)
                 });
-                if let Some(mut status) = status.filter(|_| cache.writes_conditions(key)) {
+                if let Some(mut status) = status
+                    && cache.writes_conditions(key)
+                {
                     if !status.parents.is_empty() {
                         status.conditions.clear();
                     }

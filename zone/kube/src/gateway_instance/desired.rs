@@ -49,7 +49,7 @@ pub(crate) fn desired_state(
         .cloned()
         .map(InstanceError::Invalid);
     let unusable = gateway.and_then(|gateway| unusable_reason(gateway, instance.namespace()));
-    let usable = gateway.filter(|_| unusable.is_none());
+    let usable = if unusable.is_none() { gateway } else { None };
     let error = invalid
         .or_else(|| unusable.map(InstanceError::Invalid))
         .or_else(|| last_error.cloned());
@@ -64,7 +64,7 @@ pub(crate) fn desired_state(
     };
     let port = |name: String, protocol: &str, port: i32| ServicePort {
         // Use the listener port as the node port, so that clients do not have to look it up.
-        node_port: Some(port).filter(|_| instance.spec.service_type == ServiceType::NodePort),
+        node_port: (instance.spec.service_type == ServiceType::NodePort).then_some(port),
         ..service_port(name, protocol, port)
     };
     let tcp = gateway

@@ -303,7 +303,10 @@ impl Provisioner {
         let has_synced = self.services.wait_until_ready().await.is_ok()
             && self.deployments.wait_until_ready().await.is_ok()
             && self.daemon_sets.wait_until_ready().await.is_ok();
-        let Some(definition) = self.definition(&id).filter(|_| has_synced) else {
+        if !has_synced {
+            return Ok(Action::await_change());
+        }
+        let Some(definition) = self.definition(&id) else {
             return Ok(Action::await_change());
         };
         let (started, uid) = (Instant::now(), definition.metadata.uid.clone());
@@ -362,7 +365,9 @@ impl Provisioner {
             ..ObservedInstance::default()
         };
         let mut interval = RESYNC_INTERVAL;
-        if let Some(daemon_set) = observed.deployment.as_ref().filter(|_| is_daemon_set) {
+        if let Some(daemon_set) = observed.deployment.as_ref()
+            && is_daemon_set
+        {
             let selector = Selector::from_iter(selector(&name.1));
             let nodes = node_addresses(&context.client, selector, &daemon_set.metadata).await;
             let nodes = nodes.map_err(ReconcileError::Transient)?;

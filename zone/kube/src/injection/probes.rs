@@ -77,7 +77,10 @@ fn forwarded_probe(probe: &Value, ports: &Value) -> Result<Option<String>, &'sta
             None => &action["port"],
             Some(name) => &ports.find(|port| port["name"] == name)?["containerPort"],
         };
-        number.as_u64().filter(|_| action["host"].is_null())
+        if !action["host"].is_null() {
+            return None;
+        }
+        number.as_u64()
     };
     let (http_get, grpc) = (&probe["httpGet"], &probe["grpc"]);
     let forwarded = if let Some(port) = port(http_get) {

@@ -235,9 +235,12 @@ impl PodCache {
         let pods: Vec<_> = selected.map(Some).chain(listed).collect();
         let proxies: Vec<_> = pods.iter().flatten().copied().collect();
         // Without a selector, the slices have the target ports.
-        let listed_pod = proxies.first().filter(|_| service.spec.selector.is_empty());
-        let resolved =
-            listed_pod.and_then(|pod| resolve_for_pod(&service, self.slices_of(id), pod));
+        let resolved = match proxies.first() {
+            Some(pod) if service.spec.selector.is_empty() => {
+                resolve_for_pod(&service, self.slices_of(id), pod)
+            }
+            _ => None,
+        };
         let templates = mesh_services(
             resolved.as_ref().unwrap_or(&service),
             self.namespaces.get(namespace).as_deref(),

@@ -166,8 +166,11 @@ impl PodController {
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        let tokens = self.tokens.next_deadline().filter(|_| self.synced);
-        let writes = self.sync.next_deadline().filter(|_| self.synced);
+        if !self.synced {
+            return None;
+        }
+        let tokens = self.tokens.next_deadline();
+        let writes = self.sync.next_deadline();
         tokens.into_iter().chain(writes).min()
     }
 

@@ -63,12 +63,13 @@ impl SlimPod {
         // StatefulSet. That pod's deletion may have been missed.
         let issued =
             issued.filter(|issued| created.is_none_or(|created| issued.issued_at >= created));
-        // Timestamps cannot tell those pods apart within a second, or if clocks differ.
-        let issued = issued.filter(|_| !self.is_gated());
-        let (since, is_current) = match (issued, created.filter(|_| has_started)) {
-            (Some(issued), _) => (issued.issued_at, keys.is_newest(mesh, issued.key)),
-            (None, Some(created)) => (created, keys.is_unchanged_since(mesh, created)),
-            (None, None) => return true,
+        let (since, is_current) = match (issued, created) {
+            // Timestamps cannot tell those pods apart within a second, or if clocks differ.
+            (Some(issued), _) if !self.is_gated() => {
+                (issued.issued_at, keys.is_newest(mesh, issued.key))
+            }
+            (_, Some(created)) if has_started => (created, keys.is_unchanged_since(mesh, created)),
+            _ => return true,
         };
         !is_current || now.duration_since(since).unsigned_abs() > TOKEN_TTL / 2
     }

@@ -60,8 +60,9 @@ struct BoundPod {
 impl BoundPod {
     /// Unlike Kuma, this accepts no token that is valid for all pods of a service account.
     fn from_review(status: TokenReviewStatus) -> Result<Self, String> {
-        let user = status.user.filter(|_| status.authenticated == Some(true));
-        let user = user.ok_or("the API server does not accept it")?;
+        let (Some(true), Some(user)) = (status.authenticated, status.user) else {
+            return Err("the API server does not accept it".to_owned());
+        };
         let extra = |name: &str| {
             let key = format!("authentication.kubernetes.io/{name}");
             user.extra.as_ref()?.get(&key)?.first().cloned()
@@ -155,10 +156,12 @@ impl PodTokenExchange {
             } else {
                 &self.flags.egress_token_secret
             };
-            let secret = secret
-                .as_ref()
-                .filter(|_| *namespace == self.system_namespace);
-            let secret = secret.ok_or_else(|| {
+            let usable = if *namespace == self.system_namespace {
+                secret.as_ref()
+            } else {
+                None
+            };
+            let secret = usable.ok_or_else(|| {
                 ExchangeError::Rejected(format!(
                     "there is no token for a {} in namespace {namespace}; set its tokenSecretName in the chart",
                     kind.name

@@ -148,7 +148,7 @@ pub(crate) fn mount(name: &str, path: &str, read_only: bool) -> VolumeMount {
     VolumeMount {
         name: name.to_owned(),
         mount_path: path.to_owned(),
-        read_only: Some(true).filter(|_| read_only),
+        read_only: read_only.then_some(true),
         ..VolumeMount::default()
     }
 }

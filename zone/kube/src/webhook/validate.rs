@@ -81,8 +81,10 @@ impl AdmissionValidator {
             object["metadata"] = json!({ "name": name, "namespace": namespace });
             return check_document(&object.to_string(), &self.mode, warnings).map(|()| None);
         }
-        let registered = registry::by_name(&kind.kind).filter(|_| kind.group == crate::crds::GROUP);
-        let Some(registered) = registered else {
+        if kind.group != crate::crds::GROUP {
+            return Ok(None);
+        }
+        let Some(registered) = registry::by_name(&kind.kind) else {
             return Ok(None);
         };
         let mode = resource_sync::target_mode(

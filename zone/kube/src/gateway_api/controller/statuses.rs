@@ -26,11 +26,11 @@ impl Controller {
     pub(super) fn schedule_statuses(&self, keys: impl IntoIterator<Item = WatchedKey>) {
         for key in keys {
             let has_listeners = matches!(key.kind, WatchedKind::Gateway | WatchedKind::ListenerSet);
-            let object = self.cache.api_object(&key).filter(|_| has_listeners);
-            let is_observed = object.is_some_and(|object| {
-                items(&object.status()["conditions"])
-                    .any(|condition| condition["observedGeneration"] == object.generation)
-            });
+            let is_observed = has_listeners
+                && self.cache.api_object(&key).is_some_and(|object| {
+                    items(&object.status()["conditions"])
+                        .any(|condition| condition["observedGeneration"] == object.generation)
+                });
             let delay = if is_observed {
                 LISTENER_STATUS_DELAY
             } else {

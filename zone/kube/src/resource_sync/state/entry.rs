@@ -146,7 +146,9 @@ impl Entry {
             ACCEPTED,
             "",
         )];
-        if let Some(state) = state.filter(|_| self.kind.name == Mesh::DESCRIPTOR.name) {
+        if let Some(state) = state
+            && self.kind.name == Mesh::DESCRIPTOR.name
+        {
             updates.extend(ca_condition(&state.problems, &state.resource.name, status));
         }
         let mut patch = json!({ "revision": revision });
