@@ -293,7 +293,11 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
     Some(HttpProtocolOptions {
         common_http_protocol_options: Some(http::upstream_options(
             timeouts,
-            wire::millis(MAX_MESH_CONNECTION_MILLIS).filter(|_| may_cross_zones),
+            if may_cross_zones {
+                wire::millis(MAX_MESH_CONNECTION_MILLIS)
+            } else {
+                None
+            },
         )),
         upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
             ExplicitHttpConfig {

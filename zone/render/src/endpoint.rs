@@ -48,7 +48,9 @@ pub fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
         .filter(|(_, address)| !address.is_disconnected());
     let last_connected = connected.map(|(key, _)| key.priority).max();
     for (mut key, address) in keyed {
-        if let Some(last) = last_connected.filter(|_| address.is_disconnected()) {
+        if let Some(last) = last_connected
+            && address.is_disconnected()
+        {
             key.priority = MAX_PRIORITY.min(last + 1 + key.priority);
             key.affinity = None;
         }
@@ -93,12 +95,18 @@ impl<'a> LocalityKey<'a> {
             };
         };
         let priority = zone.and_then(|zone| localities.priorities.get(zone));
-        let mut affinities = localities.affinities.iter().filter(|_| priority.is_none());
+        let affinity = if priority.is_none() {
+            localities
+                .affinities
+                .iter()
+                .find(|affinity| endpoint.tags.get(&affinity.key) == Some(&affinity.value))
+        } else {
+            None
+        };
         Self {
             priority: priority.copied().unwrap_or_default(),
             zone,
-            affinity: affinities
-                .find(|affinity| endpoint.tags.get(&affinity.key) == Some(&affinity.value)),
+            affinity,
         }
     }
 

@@ -73,11 +73,11 @@ impl EcdsListener {
         let listener = match body {
             None => original.clone(),
             Some(body) => {
-                let rate_limit_filters = ecds_filter_names().filter(|_| has_rate_limits);
-                let extensions = original.extensions.iter().cloned();
-                let extensions = extensions
-                    .chain(rate_limit_filters.map(Arc::from))
-                    .chain(tcp_proxies.iter().map(|target| Arc::from(&*target.name)));
+                let mut extensions = original.extensions.clone();
+                if has_rate_limits {
+                    extensions.extend(ecds_filter_names().map(Arc::from));
+                }
+                extensions.extend(tcp_proxies.iter().map(|target| Arc::from(&*target.name)));
                 let listener = with_body(original, body, &tcp_proxies);
                 Arc::new(listener.with_extensions(extensions))
             }

@@ -57,8 +57,8 @@ fn render_socket(
     served.clone().next()?;
     let address = |ip: &IpAddr| {
         let mut address = wire::address(&ip.to_string(), listener.port);
-        if let Some(AddressKind::SocketAddress(socket)) =
-            address.address.as_mut().filter(|_| is_quic)
+        if let Some(AddressKind::SocketAddress(socket)) = address.address.as_mut()
+            && is_quic
         {
             socket.set_protocol(Protocol::Udp);
         }
@@ -128,7 +128,11 @@ fn render_socket(
         traffic_direction: TrafficDirection::Inbound as i32,
         per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         enable_reuse_port: Some(BoolValue { value: true }),
-        listener_filters: listener_filters.filter(|_| !is_quic).collect(),
+        listener_filters: if is_quic {
+            Vec::new()
+        } else {
+            listener_filters.collect()
+        },
         udp_listener_config: is_quic.then(|| UdpListenerConfig {
             quic_options: Some(QuicProtocolOptions::default()),
             ..UdpListenerConfig::default()
@@ -241,21 +245,23 @@ fn build_chain(
         // Envoy closes the connections of a chain without filters.
         Traffic::Udp(_) | Traffic::Closed(_) => None,
     };
+    let mut filters = Vec::new();
+    // QUIC takes no network filter besides the connection manager.
+    if let Some(rate) = &chain.connection_rate
+        && !chain_context.is_quic
+    {
+        filters.push(crate::filters::rate_limit::connection_filter(rate));
+    }
+    filters.extend(filter);
     FilterChain {
         filter_chain_match: chain_match,
-        transport_socket_connect_timeout: tls
-            .as_ref()
-            .filter(|_| !chain_context.is_quic)
-            .and_then(|_| wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)),
+        transport_socket_connect_timeout: if tls.is_some() && !chain_context.is_quic {
+            wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)
+        } else {
+            None
+        },
         transport_socket: tls.map(|tls| tls.socket),
-        filters: chain
-            .connection_rate
-            .iter()
-            // QUIC takes no network filter besides the connection manager.
-            .filter(|_| !chain_context.is_quic)
-            .map(crate::filters::rate_limit::connection_filter)
-            .chain(filter)
-            .collect(),
+        filters,
         ..FilterChain::default()
     }
 }

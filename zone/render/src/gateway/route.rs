@@ -181,7 +181,11 @@ pub(crate) fn without_match(
             message.action = Some(EnvoyAction::Redirect(redirect::action(spec)));
         }
         Action::Respond(response) => {
-            let body = wire::inline(&response.body).filter(|_| !response.body.is_empty());
+            let body = if response.body.is_empty() {
+                None
+            } else {
+                wire::inline(&response.body)
+            };
             let content_type = ir::format::escape_literal(&response.content_type);
             let content_type = header::option(
                 "content-type",

@@ -75,10 +75,8 @@ fn rule_sets(mesh: &str, authorization: &ir::Permission) -> Option<(Rules, Optio
 
 fn listed(mesh: &str, clients: &Sourced<Vec<ClientCondition>>) -> Rules {
     let mut rules = Rules::default();
-    if let Some(source) = clients
-        .source
-        .as_ref()
-        .filter(|_| !clients.value.is_empty())
+    if let Some(source) = clients.source.as_ref()
+        && !clients.value.is_empty()
     {
         let principals = clients
             .value

@@ -119,12 +119,12 @@ pub(crate) fn failover_listener(
         enable_reuse_port: Some(BoolValue { value: true }),
         ..sni_listener(&port.name, chains.collect())
     };
-    let secrets = tls.secrets.into_iter();
-    Some(
-        XdsResource::new(&port.name, &listener)
-            .with_clusters(port.clusters.values().cloned())
-            .with_secrets(secrets.filter(|_| !port.clusters.is_empty())),
-    )
+    let mut resource =
+        XdsResource::new(&port.name, &listener).with_clusters(port.clusters.values().cloned());
+    if !port.clusters.is_empty() {
+        resource = resource.with_secrets(tls.secrets);
+    }
+    Some(resource)
 }
 
 /// Builds a listener without an address that selects its chain by the server name.

@@ -32,7 +32,11 @@ impl PathKey {
         let length = usable.count();
         Self {
             text: text[..length].to_owned(),
-            followers: followers.filter(|_| length == text.len()),
+            followers: if length == text.len() {
+                followers
+            } else {
+                None
+            },
         }
     }
 

@@ -83,7 +83,7 @@ impl HostRoute {
             id,
             slot_filters: SlotFilters::configured_by(Node::Route, &encoded),
             encoded,
-            place: route.tree_route().filter(|_| !is_connect),
+            place: if is_connect { None } else { route.tree_route() },
             clusters: route.clusters().map(Arc::from).collect(),
             filters: filters::enabled_by(&route.filter_configs).collect(),
             can_split: configs.all(|(name, config)| is_configured_by_routes(name, config))

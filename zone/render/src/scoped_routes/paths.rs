@@ -288,9 +288,14 @@ impl CommonInputs {
         wire::append(&mut body, tag::table::VIRTUAL_HOSTS, &host);
         let filters = SlotFilters::configured_by(Node::Host, &self.settings)
             | routes.clone().map(|route| route.slot_filters).collect();
-        let has_policies = !filters.is_empty();
-        let clusters = routes.flat_map(|route| &route.clusters[..]);
-        let clusters = clusters.chain(self.policy_clusters.iter().filter(|_| has_policies));
+        let policy_clusters = if filters.is_empty() {
+            &[]
+        } else {
+            &self.policy_clusters[..]
+        };
+        let clusters = routes
+            .flat_map(|route| &route.clusters[..])
+            .chain(policy_clusters);
         XdsResource::from_body(name, Bytes::from(body.into_boxed_slice()))
             .with_filters(filters)
             .with_clusters(clusters.cloned())

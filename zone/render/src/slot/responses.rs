@@ -290,7 +290,11 @@ fn respond(content_type: &str, body: &str, retry_after: Option<u64>, statuses: &
         header::option(name, &value, HeaderAppendAction::OverwriteIfExistsOrAdd)
     });
     composite::action(&LocalResponsePolicy {
-        body: wire::inline(body).filter(|_| !body.is_empty()),
+        body: if body.is_empty() {
+            None
+        } else {
+            wire::inline(body)
+        },
         response_headers_to_add: [set("content-type", content_type)]
             .into_iter()
             .chain(retry_after)

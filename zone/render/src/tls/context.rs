@@ -205,7 +205,11 @@ fn mesh_client_socket(tls: &ir::MeshTls, resumes_sessions: bool) -> TlsSocket {
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: tls.sni.clone(),
-        max_session_keys: wire::uint32(0).filter(|_| !resumes_sessions),
+        max_session_keys: if resumes_sessions {
+            None
+        } else {
+            wire::uint32(0)
+        },
         ..UpstreamTlsContext::default()
     };
     socket(&context, [identity, ca])
