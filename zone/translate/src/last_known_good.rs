@@ -121,10 +121,10 @@ fn needs_previous_certificate(previous: &Resource, current: &Resource) -> bool {
 fn needs_previous_tls(previous: &Resource, current: &Resource) -> bool {
     let tls_state = |resource| {
         let service = first_external(resource)?;
-        let tls = service
-            .tls
-            .as_ref()
-            .filter(|_| service.secrets.is_empty())?;
+        if !service.secrets.is_empty() {
+            return None;
+        }
+        let tls = service.tls.as_ref()?;
         let (host, _) = service.host_and_port()?;
         let is_usable = external::has_usable_tls(host, tls, &|_| None);
         Some((service.tags, is_usable))

@@ -140,9 +140,8 @@ impl PortClients {
             }
             return None;
         };
-        if let Some(advertised) = traffic
-            .http3
-            .filter(|_| matches!(chain.traffic, ir::Traffic::Http { .. }))
+        if let Some(advertised) = traffic.http3
+            && matches!(chain.traffic, ir::Traffic::Http { .. })
         {
             if self.has_udp || self.proxy_protocol.is_some() {
                 let cause = if self.has_udp {

@@ -49,12 +49,9 @@ pub(super) fn edit_response(rules: &CorsRules, response: &mut HeaderEdits) {
         "access-control-allow-origin",
         "access-control-expose-headers",
     ];
-    response.remove.extend(
-        owned
-            .into_iter()
-            .filter(|_| rules.source.is_some())
-            .map(str::to_owned),
-    );
+    if rules.source.is_some() {
+        response.remove.extend(owned.map(str::to_owned));
+    }
 }
 
 /// Returns the condition for an allowed origin. Browsers send an origin in lowercase and without the

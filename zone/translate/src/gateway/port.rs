@@ -75,13 +75,18 @@ impl Translator {
                 .listeners
                 .iter()
                 .map(|(_, listener)| &listener.policies.matched);
-            let faults = matched
-                .clone()
-                .filter(|_| port.is_http())
-                .filter_map(|matched| {
-                    fault_injection::mesh::listener(matched, &group.routes, report)
-                });
-            let most_faults = faults.map(|faults| faults.len()).max().unwrap_or_default();
+            let most_faults = if port.is_http() {
+                matched
+                    .clone()
+                    .filter_map(|matched| {
+                        fault_injection::mesh::listener(matched, &group.routes, report)
+                    })
+                    .map(|faults| faults.len())
+                    .max()
+                    .unwrap_or_default()
+            } else {
+                0
+            };
             let mut chain = ir::Chain {
                 connection_rate: matched
                     .clone()

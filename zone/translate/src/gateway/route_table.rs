@@ -83,6 +83,10 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
         "max-age=31536000",
         HeaderAction::AddIfAbsent,
     );
+    let mut response = ir::HeaderEdits::default();
+    if context.secure {
+        response.values.extend(hsts);
+    }
     let zone_failover = context.view.upstreams.prefers_local_zone();
     let defaults = context.chain.client.route_defaults.as_deref();
     TableListener {
@@ -92,10 +96,7 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
         tags: listener.tags.clone(),
         policies: listener.policies.clone(),
         allowed_clients: cross_mesh::allowed_clients(context.view, listener),
-        response: ir::HeaderEdits {
-            values: hsts.into_iter().filter(|_| context.secure).collect(),
-            ..ir::HeaderEdits::default()
-        },
+        response,
         common_retry: policies::common_retry(&listener.policies, defaults, zone_failover)
             .map(Arc::new),
         fallback: Some(Fallback::NotFound),

@@ -36,7 +36,8 @@ impl GatewayTelemetry {
     pub(super) fn new(view: &GatewayGroupView, listeners: &[ir::Listener]) -> Self {
         let matched = view.matched.filter(|policy| KINDS.contains(&policy.kind));
         let mut chains = BTreeMap::new();
-        for port in listeners.iter().filter(|_| !matched.is_empty()) {
+        let ports = if matched.is_empty() { &[] } else { listeners };
+        for port in ports {
             for chain in &port.chains {
                 // Without SNI, all listeners of the port share the chain and therefore its logs.
                 let has_sni = matches!(

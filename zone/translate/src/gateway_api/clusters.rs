@@ -117,9 +117,8 @@ fn udp_listeners(gateway: &ResolvedGateway) -> impl Iterator<Item = (Arc<str>, &
 fn translate_udp(input: ApiInput<'_>, name: &str, listener: &ResolvedListener) -> ClusterParts {
     let mut report = Diagnostics::default();
     let endpoints = service::udp_endpoints(input, name, listener, &mut report);
-    if let Some(reason) = endpoints
-        .no_endpoints
-        .filter(|_| !listener.routes.is_empty())
+    if let Some(reason) = endpoints.no_endpoints
+        && !listener.routes.is_empty()
     {
         let reason = format!("{reason}; datagrams are dropped");
         let source = stream::udp_source(listener);
@@ -176,7 +175,11 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
         changed.extend(all_services);
     }
     if !gateway.mesh_services.is_empty() {
-        let names = changed_services(previous.view, input.view).filter(|_| !has_new_policies);
+        let names = if has_new_policies {
+            None
+        } else {
+            changed_services(previous.view, input.view)
+        };
         let is_changed = |name| names.as_ref().is_none_or(|names| names.contains(name));
         changed.extend(
             all_in_mesh
@@ -284,7 +287,7 @@ fn translate_service(
     let tls = service.tls.as_deref();
     report_tls_options(tls.and_then(|tls| tls.options.as_ref()), &mut report);
     ClusterParts {
-        endpoints: endpoints.filter(|_| cluster.is_some()),
+        endpoints: if cluster.is_some() { endpoints } else { None },
         cluster,
         bundle: tls.and_then(|tls| {
             let ca = tls.ca.as_ref()?;

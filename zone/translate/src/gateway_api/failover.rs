@@ -359,9 +359,10 @@ pub(super) fn offered_parts(
 
 /// Keeps the traffic of a mesh service that stands for a Service within the zones of the policy.
 pub(super) fn confine(input: ApiInput<'_>, service: &str, parts: &mut ClusterParts) {
-    let is_service = ServicePortUse::from_mesh_name(service, BackendUse::Http).is_some();
-    let failover = of(input.view).filter(|_| is_service);
-    let (Some(failover), Some(all)) = (failover, &mut parts.endpoints) else {
+    if ServicePortUse::from_mesh_name(service, BackendUse::Http).is_none() {
+        return;
+    }
+    let (Some(failover), Some(all)) = (of(input.view), &mut parts.endpoints) else {
         return;
     };
     let local_zone = &*input.view.upstreams.zone;
@@ -410,7 +411,9 @@ pub(super) fn retry(failover: &ResolvedFailover, retry: Option<ir::Retry>) -> ir
 /// Warns if a retry policy keeps some unsent requests from moving to another zone.
 pub(super) fn check_retry(retry: &ir::Retry, table: &str, report: &mut Diagnostics) {
     let is_limited = !retry.methods.is_empty() || !retry.options.request_headers.is_empty();
-    if let Some(source) = retry.sources.first().filter(|_| is_limited) {
+    if let Some(source) = retry.sources.first()
+        && is_limited
+    {
         let location = DiagnosticLocation {
             xds_name: table,
             resource: &source.resource.key(),

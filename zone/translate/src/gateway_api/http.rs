@@ -162,9 +162,9 @@ impl<'a> TlsPort<'a> {
             let most = listed.keys().map(|name| labels(name)).max();
             let widened = listed.into_iter().map(|(name, source)| {
                 let wider = covering(&name).nth(1);
-                match wider.filter(|_| Some(labels(&name)) == most) {
-                    Some(wider) => (Arc::from(wider), None),
-                    None => (name, source),
+                match wider {
+                    Some(wider) if Some(labels(&name)) == most => (Arc::from(wider), None),
+                    _ => (name, source),
                 }
             });
             listed = widened.collect();

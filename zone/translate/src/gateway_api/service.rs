@@ -215,7 +215,9 @@ pub(super) fn udp_endpoints(
             merged.entry(address).or_insert(empty).weight += weight;
         }
     }
-    let endpoints = merged.into_values().filter(|_| has_endpoints);
+    if !has_endpoints {
+        merged.clear();
+    }
     let reason = "no backend of the UDPRoute has a ready endpoint";
-    sorted(endpoints.collect(), reason)
+    sorted(merged.into_values().collect(), reason)
 }

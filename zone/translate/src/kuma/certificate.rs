@@ -145,8 +145,10 @@ impl CertificateCache {
                 .err()
         });
         versions::parse_secret(data, |text| {
-            if let Some(reason) = postponed.clone().filter(|_| text == data.bytes()) {
-                return Err(reason);
+            if let Some(reason) = &postponed
+                && text == data.bytes()
+            {
+                return Err(reason.clone());
             }
             let key = CacheKey::Secret(name.to_owned(), text != data.bytes());
             self.parse_cached(key, text, CertificateSource::Secret(name))

@@ -267,7 +267,10 @@ fn parse_rule<'a>(
             errors.push(("filters".to_owned(), reason.to_owned()));
         }
         let redirect = redirect::translate(i, redirect, secure, errors);
-        ParsedAction::Redirect(redirect.filter(|_| errors.is_empty())?)
+        if !errors.is_empty() {
+            return None;
+        }
+        ParsedAction::Redirect(redirect?)
     } else {
         let host = parse_host_rewrite(&filters, errors);
         if !errors.is_empty() {

@@ -56,7 +56,9 @@ impl GatewayRoutes {
         self.listeners
             .resize_with(view.listeners.len(), ListenerState::default);
         for (state, listener) in self.listeners.iter_mut().zip(&view.listeners) {
-            if let Some(rules) = state.http.as_mut().filter(|_| !has_same_services) {
+            if let Some(rules) = state.http.as_mut()
+                && !has_same_services
+            {
                 rules.resolve_backends(upstreams);
             }
             let mut changes = state.update(listener, view, report);
@@ -99,8 +101,11 @@ impl ListenerState {
         view: &GatewayGroupView,
         report: &mut Diagnostics,
     ) -> Vec<(Arc<TargetRefPolicy>, bool)> {
-        let http_hostname = hostname::normalize(&listener.spec.hostname);
-        let http_hostname = http_hostname.filter(|_| is_http(listener));
+        let http_hostname = if is_http(listener) {
+            hostname::normalize(&listener.spec.hostname)
+        } else {
+            None
+        };
         if self.http_hostname != http_hostname {
             *self = Self {
                 http_hostname,
@@ -121,10 +126,13 @@ impl ListenerState {
             }
             _ => self.http = None,
         }
-        self.tcp = winner.filter(|_| !is_http(listener)).map(|(policy, item)| {
-            tcp_route::backends(policy, item, &view.upstreams, "all listeners", report)
-                .unwrap_or_default()
-        });
+        self.tcp = match winner {
+            Some((policy, item)) if !is_http(listener) => Some(
+                tcp_route::backends(policy, item, &view.upstreams, "all listeners", report)
+                    .unwrap_or_default(),
+            ),
+            _ => None,
+        };
         changes
     }
 }

@@ -37,18 +37,24 @@ impl OutboundKey {
             return Vec::new();
         };
         let declared = outbounds(&view.proxy, &view.proxy.id.key(), report).into_iter();
-        let declared = declared.filter_map(|outbound| outbound.index.map(Self::Declared));
-        let redirected = view.proxy.transparent_proxying().is_some();
-        let names = client.hostnames.iter().filter(|_| redirected);
-        let vips = names.flat_map(|(name, vip)| Self::of_vip(name, vip));
-        let addresses = client.addresses.keys().copied().map(Self::Address);
-        declared.chain(vips).chain(addresses).collect()
+        let mut keys: Vec<Self> = declared
+            .filter_map(|outbound| outbound.index.map(Self::Declared))
+            .collect();
+        if view.proxy.transparent_proxying().is_some() {
+            for (name, vip) in &client.hostnames {
+                keys.extend(Self::of_vip(name, vip));
+            }
+        }
+        keys.extend(client.addresses.keys().copied().map(Self::Address));
+        keys
     }
 
     /// Returns the keys of the outbounds for the mesh hostnames and addresses that changed.
     pub fn changed(view: &SidecarView, changes: &ViewChanges) -> BTreeSet<Self> {
-        let client = view.outbound.as_ref();
-        let Some(client) = client.filter(|_| view.proxy.transparent_proxying().is_some()) else {
+        if view.proxy.transparent_proxying().is_none() {
+            return BTreeSet::new();
+        }
+        let Some(client) = &view.outbound else {
             return BTreeSet::new();
         };
         let names = changes
@@ -91,7 +97,9 @@ impl OutboundKey {
             }
             Self::Address(address) => {
                 let outbound = AddressOutbound::find(view, *address);
-                if let Some(outbound) = outbound.filter(|_| ipv6 || address.is_ipv4()) {
+                if let Some(outbound) = outbound
+                    && (ipv6 || address.is_ipv4())
+                {
                     visit(outbound.served());
                 }
             }
@@ -105,10 +113,13 @@ impl OutboundKey {
                     Some((*vip.addresses.get(*address)?, vip.target(*port)?.tags()))
                 });
                 if let Some((address, tags)) = found {
-                    let v6 = view.vip_cidrs.to_v6(address).filter(|_| ipv6);
+                    let mut addresses = vec![IpAddr::V4(address)];
+                    if ipv6 {
+                        addresses.extend(view.vip_cidrs.to_v6(address).map(IpAddr::V6));
+                    }
                     // Envoy rejects adding an address to an existing listener, so each address gets
                     // its own listener.
-                    for address in [IpAddr::V4(address)].into_iter().chain(v6.map(IpAddr::V6)) {
+                    for address in addresses {
                         let address = address.to_string();
                         visit(ServedOutbound::for_vip(&address, *port, &tags));
                     }

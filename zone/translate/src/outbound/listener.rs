@@ -54,7 +54,11 @@ impl SidecarTranslator<'_> {
             ir::OutboundTraffic::Http(Box::new(ir::HttpOutbound {
                 routes: routes(resolver, &target, &settings, default_source, external),
                 // The token bucket of a rate limit belongs to the route.
-                shared_routes: outbound.pod_routes_name().filter(|_| !external),
+                shared_routes: if external {
+                    None
+                } else {
+                    outbound.pod_routes_name()
+                },
                 common_retry: settings.requests.retry.clone(),
                 normalizes_path: target.normalizes_path(),
                 grpc: protocol == Protocol::Grpc,

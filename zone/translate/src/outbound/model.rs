@@ -104,7 +104,9 @@ pub fn outbounds<'a>(
         let Some(outbound) = ServedOutbound::from_dataplane(proxy, index) else {
             continue;
         };
-        if let Some(reference) = spec.backend_ref.as_ref().filter(|_| spec.tags.is_empty()) {
+        if let Some(reference) = spec.backend_ref.as_ref()
+            && spec.tags.is_empty()
+        {
             // The service may be created later, so this is not an error of the Dataplane.
             let location = DiagnosticLocation {
                 xds_name: &outbound.listener_name(),

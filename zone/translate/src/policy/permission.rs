@@ -302,7 +302,9 @@ fn without_mtls<'a>(
         });
         return closed(source, format!("{CAUSE}, so {DENIES_ALL}: {FIX}"), problems);
     }
-    if let Some(rule) = rules.first().filter(|_| for_all.is_none()) {
+    if let Some(rule) = rules.first()
+        && for_all.is_none()
+    {
         problems.push(UnenforcedRule {
             source: rule.source.clone(),
             reason: format!("{CAUSE}, so clients that it does not list can connect too: {FIX}"),

@@ -35,7 +35,11 @@ pub(super) fn for_route(
         retry.safe_methods = false;
         if let Some(timeout) = rule.attempt_timeout {
             // Without retries of the rule, the timeout of the request is that of its only attempt.
-            retry.per_try_timeout = timeout.nonzero().filter(|_| rule.retry.is_some());
+            retry.per_try_timeout = if rule.retry.is_some() {
+                timeout.nonzero()
+            } else {
+                None
+            };
         }
     }
     Some(retry)

@@ -32,7 +32,9 @@ pub(crate) fn difference<'b, 'a, V: 'a + 'b>(
         let same = old
             .zip(new)
             .is_some_and(|((_, old), (_, new))| Arc::ptr_eq(old, new));
-        if let Some((name, _)) = old.or(new).filter(|_| !same) {
+        if let Some((name, _)) = old.or(new)
+            && !same
+        {
             changes.push((name.clone(), new.map(|(_, value)| value)));
         }
     }

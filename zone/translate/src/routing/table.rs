@@ -180,8 +180,12 @@ impl TableBuilder<'_> {
         }
 
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
-        node.fallback = settings.fallback.filter(|_| !has_routes);
-        node.common_retry = settings.common_retry.clone().filter(|_| has_routes);
+        node.fallback = if has_routes { None } else { settings.fallback };
+        node.common_retry = if has_routes {
+            settings.common_retry.clone()
+        } else {
+            None
+        };
         let rules = settings
             .edge
             .client

@@ -190,7 +190,11 @@ pub(crate) fn mesh_upstream(
             peer_mesh: mesh.clone(),
             peer_ids,
             // MeshTLS does not apply to zone egresses.
-            limits: tls::limits(spec.policy_source.matched()).filter(|_| !through_egress),
+            limits: if through_egress {
+                None
+            } else {
+                tls::limits(spec.policy_source.matched())
+            },
         });
     }
     let egress_host = through_egress.then(|| egress_host(view, spec.destination));
@@ -220,7 +224,10 @@ fn common_hostname(upstream: &Upstream) -> Option<&str> {
     }
     let mut hosts = endpoints.iter().map(|external| &external.endpoint.host);
     let first = hosts.next()?;
-    dns_name(first).filter(|_| hosts.all(|host| host == first))
+    if hosts.any(|host| host != first) {
+        return None;
+    }
+    dns_name(first)
 }
 
 /// Returns `host` without a trailing dot, unless it is an IP address.

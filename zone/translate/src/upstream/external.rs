@@ -141,7 +141,9 @@ fn endpoint(
     let mut tls = tls
         .transpose()
         .map_err(|(field, reason)| (format!("{tls_path}.{field}"), reason))?;
-    if let Some(tls) = tls.as_mut().filter(|_| service.insecure_skip_verify) {
+    if let Some(tls) = tls.as_mut()
+        && service.insecure_skip_verify
+    {
         tls.validation.take_if(|validation| validation.ca.is_none());
     }
     let mut tags = service.tags.clone();

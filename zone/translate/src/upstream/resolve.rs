@@ -32,8 +32,11 @@ pub(super) fn endpoints(
     let endpoints = addresses(upstream, cluster, destination, kind, report);
     let info = ServiceInfo::lookup(upstream, destination);
     let prefers_zone = info.prefers_local_zone(upstream);
-    let withheld = info.withheld(upstream);
-    let withheld = withheld.filter(|_| endpoints.is_empty() && !upstream.mesh.uses_zone_egress());
+    let withheld = if endpoints.is_empty() && !upstream.mesh.uses_zone_egress() {
+        info.withheld(upstream)
+    } else {
+        None
+    };
     // A list that omits the namespace is deliberate, but a missing list may be an oversight.
     if let Some(service) = withheld.filter(|service| service.namespaces.is_none()) {
         let location = DiagnosticLocation {
@@ -116,11 +119,11 @@ fn local_endpoints(
     info: ServiceInfo<'_>,
     matches_tags: impl Fn(&CompactMap) -> bool,
 ) -> Vec<Endpoint> {
-    let ingress_count = upstream
-        .mesh
-        .mtls()
-        .filter(|_| info.backend.is_none())
-        .map_or(0, |_| upstream.remote_ingress_count);
+    let ingress_count = if upstream.mesh.mtls().is_some() && info.backend.is_none() {
+        upstream.remote_ingress_count
+    } else {
+        0
+    };
     let ready = info.service.map_or(&[][..], |service| &service.endpoints);
     let ready = ready.iter().filter(|endpoint| matches_tags(&endpoint.tags));
     let found = ready.map(|endpoint| {
@@ -146,8 +149,10 @@ fn remote_endpoints(
     info: ServiceInfo<'_>,
     matches_tags: impl Fn(&CompactMap) -> bool,
 ) -> Vec<Endpoint> {
-    let remote_service = info.remote.filter(|_| upstream.mesh.mtls().is_some());
-    let remotes = remote_service.map_or(&[][..], |service| &service.remotes);
+    if upstream.mesh.mtls().is_none() {
+        return Vec::new();
+    }
+    let remotes = info.remote.map_or(&[][..], |service| &service.remotes);
     let remotes = remotes.iter().filter(|remote| matches_tags(&remote.tags));
     if leaves_through_egress(upstream, info) {
         return remotes

@@ -43,7 +43,11 @@ impl ListenerRoutes {
     /// listener must have the same hostname in all calls.
     pub(super) fn update(&mut self, listener: &ResolvedListener, changed: &mut BTreeSet<Arc<str>>) {
         self.address = address(listener);
-        let certified = certified_hosts(listener).filter(|_| listener.hostname.starts_with('*'));
+        let certified = if listener.hostname.starts_with('*') {
+            certified_hosts(listener)
+        } else {
+            None
+        };
         if self.certified != certified || self.ordered_hostnames != listener.ordered_hostnames {
             self.ordered_hostnames
                 .clone_from(&listener.ordered_hostnames);

@@ -76,7 +76,8 @@ fn request(conf: &MeshHealthCheckConf, context: &ClusterContext<'_>) -> Option<P
             authority: grpc.authority.clone(),
         }),
         (Protocol::Http | Protocol::Http2, _) => http(),
-        (Protocol::Grpc, None) => http().filter(|_| is_http_listener),
+        (Protocol::Grpc, None) if is_http_listener => http(),
+        (Protocol::Grpc, None) => None,
         (Protocol::Tcp | Protocol::Kafka, _) if is_http_listener => http().or_else(tcp),
         (Protocol::Tcp | Protocol::Kafka, _) => tcp(),
     }

@@ -153,7 +153,10 @@ fn requests(
     report: &mut Diagnostics,
 ) -> Option<ir::RateLimit> {
     let http = merged.conf.local.as_ref()?.http.as_ref()?;
-    let rate = http.request_rate.filter(|_| http.disabled != Some(true))?;
+    if http.disabled == Some(true) {
+        return None;
+    }
+    let rate = http.request_rate?;
     let source = Source::from(merged.origin(RATE));
     let response = http.on_rate_limit.clone().unwrap_or_default();
     let added = response.headers.add.iter().map(|header| (header, true));
@@ -190,7 +193,10 @@ fn connections(
     report: &mut Diagnostics,
 ) -> Option<ir::ConnectionRate> {
     let tcp = merged.conf.local.as_ref()?.tcp?;
-    let rate = tcp.connection_rate.filter(|_| tcp.disabled != Some(true))?;
+    if tcp.disabled == Some(true) {
+        return None;
+    }
+    let rate = tcp.connection_rate?;
     let source = Source::from(merged.origin("local.tcp.connectionRate"));
     Some(ir::ConnectionRate {
         interval: interval(rate, &source, xds_name, report)?,

@@ -50,8 +50,10 @@ impl Timeouts {
         });
         let mut layers: Vec<_> = layers.chain([(fallback, None)]).collect();
         // The `grpc` section applies only to gRPC.
-        for (conf, _) in &mut layers {
-            conf.grpc = conf.grpc.filter(|_| protocol == Protocol::Grpc);
+        if protocol != Protocol::Grpc {
+            for (conf, _) in &mut layers {
+                conf.grpc = None;
+            }
         }
         let lookup = |field: fn(&Conf) -> Field| {
             let found = layers.iter().find_map(|(conf, policy)| {
