@@ -129,7 +129,10 @@ impl OwnResources {
 /// Returns how the proxy delivers its DNS table, or `None` if it has none.
 fn dns_mode<'a>(view: &SidecarView, features: &'a DataplaneFeatures) -> Option<&'a DnsMode> {
     let has_table = view.proxy.transparent_proxying().is_some() && view.outbound.is_some();
-    features.dns.as_ref().filter(|_| has_table)
+    if !has_table {
+        return None;
+    }
+    features.dns.as_ref()
 }
 
 /// Removes the outbound listeners at the proxy's own IPs. Envoy hands a redirected connection to the

@@ -134,7 +134,9 @@ impl PerProxyRenderer {
         for cluster in last.snapshot.of_type(TypeUrl::Cluster) {
             snapshot.upsert(TypeUrl::Cluster, cluster.clone());
         }
-        if let Some(identity) = last.identity.as_ref().filter(|_| gateway.needs_identity) {
+        if let Some(identity) = last.identity.as_ref()
+            && gateway.needs_identity
+        {
             snapshot.upsert(TypeUrl::Secret, identity.clone());
         }
         let mut report = Diagnostics::default();

@@ -68,7 +68,11 @@ impl<'p> SnapshotEditor<'p> {
         type_url: TypeUrl,
         matcher: PatchMatch<'_>,
     ) -> Vec<Arc<XdsResource>> {
-        let unhashed = without_hash(matcher.name).filter(|_| !self.is_sidecar());
+        let unhashed = if self.is_sidecar() {
+            None
+        } else {
+            without_hash(matcher.name)
+        };
         self.snapshot
             .of_type(type_url)
             .filter(|resource| {

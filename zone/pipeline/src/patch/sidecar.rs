@@ -44,7 +44,11 @@ pub(crate) fn patch_outbound(
         if let Some(patched) = patched {
             // A patch can tell apart the listeners that had the same routes.
             let is_same = patched.version == resource.version;
-            let shared_routes = resource.shared_routes.take().filter(|_| is_same);
+            let shared_routes = if is_same {
+                resource.shared_routes.take()
+            } else {
+                None
+            };
             resource.clone_from(patched);
             resource.shared_routes = shared_routes;
         }

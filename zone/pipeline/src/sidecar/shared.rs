@@ -85,8 +85,10 @@ impl SharedSidecarState {
             && logs.next().is_none()
             && !access_log::mesh::logs_outbounds(&view.matched);
         drop(logs);
-        let client = view.outbound.as_ref();
-        let client = client.filter(|_| is_shared && !depends_on_workload(&view));
+        let client = match &view.outbound {
+            Some(client) if is_shared && !depends_on_workload(&view) => Some(client),
+            _ => None,
+        };
         let tags = client.map(|_| tags_header(&view.proxy.tag_sets()));
         let externals = client.iter().flat_map(|client| &client.upstreams.externals);
         let denied = externals.filter(|(_, external)| !external.permitted);
@@ -95,7 +97,11 @@ impl SharedSidecarState {
             view.proxy = Arc::new(template(&view.proxy, client));
         }
         let features = DataplaneFeatures {
-            log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
+            log_pipe: if is_shared {
+                None
+            } else {
+                features.log_pipe.clone()
+            },
             ipv6: features.ipv6,
             system_ca: features.system_ca.clone(),
             port_reuse: features.port_reuse.min(PortReuse::Outbounds),

@@ -107,7 +107,7 @@
 - kinds: [GlobalTrafficPolicy]
   fields: [spec.failover]
   # Only a global Gateway fails over. tests/render/failover.rs changes each field.
-  read_by: {zone/gateway-api/src/resolver/failover.rs: 'policy.failover.as_ref().filter(|_| meta.is_global)'}
+  read_by: {zone/gateway-api/src/resolver/failover.rs: 'policy.failover.as_ref()?'}
 - kinds: [GlobalTrafficPolicy]
   fields: ['spec.health.hosts[].requires']
   read_by: {zone/translate/src/edge/health.rs: 'condition(host, paths)'}

@@ -85,8 +85,12 @@ pub(super) fn chains(
             protocol => protocol,
         };
         // A rule for all ports is repeated for each port that has its own chains.
-        let repeated = ports.iter().filter(|_| rule.port.is_none());
-        for port in repeated.copied().map(Some).chain([rule.port]) {
+        let mut chain_ports = Vec::new();
+        if rule.port.is_none() {
+            chain_ports.extend(ports.iter().copied().map(Some));
+        }
+        chain_ports.push(rule.port);
+        for port in chain_ports {
             let key = ChainKey {
                 port,
                 network,
