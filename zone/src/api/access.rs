@@ -75,10 +75,12 @@ impl ProxyQueryHandler {
         else {
             return Vec::new();
         };
-        let token_file = self.access.token_file.as_ref();
-        let own_serial = token_file
-            .filter(|_| family == TokenFamily::Zone)
-            .and_then(|file| token::serial(&token::from_file(file).ok()?));
+        let own_serial = match &self.access.token_file {
+            Some(file) if family == TokenFamily::Zone => token::from_file(file)
+                .ok()
+                .and_then(|text| token::serial(&text)),
+            _ => None,
+        };
         let zone = (own_serial == Some(serial)).then(|| format!("zone {}", self.zone));
         let proxies = self
             .snapshots

@@ -66,7 +66,11 @@ impl ProxyQueryHandler {
             .engine
             .query_version(Some(id.clone()), move |index| index.view(&id));
         let view = served.await.flatten().unwrap_or(view);
-        let canary_note = self.canary_note(&view).await.filter(|_| rollout.is_none());
+        let canary_note = if rollout.is_none() {
+            self.canary_note(&view).await
+        } else {
+            None
+        };
         let traffic = self.engine.traffic_health.clone();
         let proxy = view.proxy.id.to_string();
         let missing_reports = traffic

@@ -106,12 +106,15 @@ impl Engine {
         let mut gateways: Vec<_> = current.collect();
         self.remote_backends = tracked;
         // A gateway that has lost all its proxies stays in the report, which then shows it as unknown.
-        let served: BTreeSet<String> = gateways
-            .iter()
-            .flat_map(|gateway| &gateway.hostnames)
-            .filter(|_| !disconnected.is_empty())
-            .map(|entry| entry.hostname.clone())
-            .collect();
+        let served: BTreeSet<String> = if disconnected.is_empty() {
+            BTreeSet::new()
+        } else {
+            gateways
+                .iter()
+                .flat_map(|gateway| &gateway.hostnames)
+                .map(|entry| entry.hostname.clone())
+                .collect()
+        };
         let lost = status.hostnames.gateways.iter().filter(|gateway| {
             let mut hostnames = gateway.hostnames.iter();
             gateway.proxies.iter().all(|id| disconnected.contains(id))

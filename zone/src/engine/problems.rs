@@ -225,7 +225,10 @@ impl ErrorKey {
             .strip_prefix("conf.listeners[")?
             .split_once(']')?;
         let is_gateway = self.resource.kind.as_str() == MeshGateway::DESCRIPTOR.name;
-        index.parse().ok().filter(|_| is_gateway)
+        if !is_gateway {
+            return None;
+        }
+        index.parse().ok()
     }
 }
 

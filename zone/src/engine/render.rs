@@ -162,7 +162,10 @@ impl GroupRenderers {
     ) -> Option<&torii_ir::Gateway> {
         let key = (view.upstreams.mesh.name.clone(), view.name.clone());
         let renderer = &self.groups.get(&key)?.renderer;
-        renderer.gateway().filter(|_| renderer.has_rendered(view))
+        if !renderer.has_rendered(view) {
+            return None;
+        }
+        renderer.gateway()
     }
 
     /// Returns the number of groups with cached state.

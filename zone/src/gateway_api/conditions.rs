@@ -248,14 +248,12 @@ impl ObjectDelivery<'_> {
     /// Returns `Programmed` for an edge policy that changed at `since`. One proxy without it would let
     /// requests pass, so all must have it.
     pub(super) fn enforced(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
-        let is_acknowledged = self.all_have(since);
-        match self
-            .closing_rejection
-            .or_else(|| self.rejection.filter(|_| !is_acknowledged))
-        {
-            Some(rejection) => ApiCondition::new(PROGRAMMED, false, reason::REJECTED, rejection),
-            None if is_acknowledged => ApiCondition::ok(PROGRAMMED),
-            None => self.unconfirmed(PROGRAMMED, reason::NO_PROXY, gateway),
+        match (self.closing_rejection, self.rejection) {
+            (None, _) if self.all_have(since) => ApiCondition::ok(PROGRAMMED),
+            (Some(rejection), _) | (None, Some(rejection)) => {
+                ApiCondition::new(PROGRAMMED, false, reason::REJECTED, rejection)
+            }
+            (None, None) => self.unconfirmed(PROGRAMMED, reason::NO_PROXY, gateway),
         }
     }
 

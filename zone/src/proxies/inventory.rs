@@ -157,7 +157,11 @@ impl ProxyInventory {
             return None;
         }
         let view = self.overlay.view();
-        let dataplane = view.get(&id.key()).filter(|_| !id.is_zone_proxy());
+        let dataplane = if id.is_zone_proxy() {
+            None
+        } else {
+            view.get(&id.key())
+        };
         let expected = ExpectedProxy {
             networking: dataplane
                 .and_then(|resource| resource.decode::<Dataplane>().ok()?.networking),

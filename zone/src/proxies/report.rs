@@ -75,11 +75,11 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
         r#type: proxy_type.into(),
         namespace: namespace.unwrap_or_default(),
         services: services.into_iter().cloned().collect(),
-        tags: tag_sets
-            .into_iter()
-            .filter(|_| needs_tags)
-            .map(|tags| TagSet { tags })
-            .collect(),
+        tags: if needs_tags {
+            tag_sets.into_iter().map(|tags| TagSet { tags }).collect()
+        } else {
+            Vec::new()
+        },
         gateway: expected.gateway.as_deref().cloned(),
         connected: status.connected,
         sent: status.sent.0,

@@ -97,7 +97,10 @@ fn deregister(view: &View, id: &ProxyId, reason: Option<&DisconnectReason>) -> O
                 ..Proposal::default()
             });
         }
-        let stored = stored.filter(|_| id.is_ingress())?;
+        if !id.is_ingress() {
+            return None;
+        }
+        let stored = stored?;
         if is_lost {
             return unready::mark_lost(view, id);
         }

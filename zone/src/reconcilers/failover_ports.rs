@@ -60,12 +60,14 @@ impl FailoverPortReconciler {
         let drains = ZoneDrain::keys(&self.zone);
         let mut drains = drains.iter().filter_map(|key| view.get(key));
         let is_drained = drains.any(|drain| ZoneDrain::of(drain).is_some());
-        let status = all.get(&ApiObjectId::of(&gateway.meta));
-        let addresses = status
-            .filter(|_| !is_drained)
-            .map(|status| &status.addresses);
-        let addresses = addresses.into_iter().flatten();
-        spec.addresses = addresses.map(|address| address.value.clone()).collect();
+        spec.addresses = match all.get(&ApiObjectId::of(&gateway.meta)) {
+            Some(status) if !is_drained => status
+                .addresses
+                .iter()
+                .map(|address| address.value.clone())
+                .collect(),
+            _ => Vec::new(),
+        };
         Some(Resource {
             key: ResourceKey::new(KIND, &gateway.mesh, &gateway.meta.name.resource_name()),
             labels: [(label::ORIGIN, ORIGIN_ZONE), (label::ZONE, &*self.zone)]

@@ -220,7 +220,11 @@ fn plan_service(
     let generated = (stored.is_none() || grace_period.is_some())
         .then(|| generate::service(sources, key, stored, zone, &mut plan.conflict))
         .flatten();
-    let grace_period = grace_period.filter(|_| generated.is_none());
+    let grace_period = if generated.is_none() {
+        grace_period
+    } else {
+        None
+    };
     let Some(mut desired) = generated.or_else(|| stored.cloned()) else {
         return plan;
     };

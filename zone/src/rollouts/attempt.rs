@@ -353,10 +353,10 @@ impl Attempt {
 
     /// Returns why the counts of a canary may not be those of the candidate.
     fn why_incomplete(&self, id: &ProxyId) -> Option<&'static str> {
-        let replica = self
-            .replicas
-            .get(id)
-            .filter(|_| self.chosen.contains_key(id))?;
+        if !self.chosen.contains_key(id) {
+            return None;
+        }
+        let replica = self.replicas.get(id)?;
         if self
             .silence
             .get(id)
@@ -414,7 +414,13 @@ impl Attempt {
             .gateways()
             .flat_map(|gateway| gateway.proxies.difference(&self.lost))
             .filter_map(|id| {
-                let incomplete = || self.why_incomplete(id).filter(|_| lacks_data);
+                let incomplete = || {
+                    if lacks_data {
+                        self.why_incomplete(id)
+                    } else {
+                        None
+                    }
+                };
                 Some(format!(
                     "proxy {id} {}",
                     self.why_unusable(id).or_else(incomplete)?

@@ -147,7 +147,10 @@ impl FailureDetector {
     /// Returns the reason of a route's problem on a gateway. Both keys are those in the store.
     pub(super) fn reason(&self, gateway: &ResourceKey, route: &ResourceKey) -> Option<String> {
         let failures = self.resources.get(&original_key(route))?.get(gateway)?;
-        failures.reason().filter(|_| failures.stored == *route)
+        if failures.stored != *route {
+            return None;
+        }
+        failures.reason()
     }
 
     /// Returns an error for each failing gateway, and for each route and gateway on which it fails.

@@ -82,7 +82,9 @@ impl ProxyTrafficService {
             // A series is checked only once. It keeps counting requests that outlast its route.
             let new = self.counters.lock().new_series(gateway, &mut report);
             served.replace_unserved(new);
-            if let Some(current) = served.current().filter(|_| is_recent(&report)) {
+            if let Some(current) = served.current()
+                && is_recent(&report)
+            {
                 health.record_requests(&id, current, &report.series);
                 self.counters.by_proxy.record(&id, &report);
             }

@@ -96,7 +96,9 @@ impl ZonePlanner {
         let mut problems = [before, after];
 
         let mut selected = BTreeSet::from_iter(affected.proxies.iter().chain(&affected.removed));
-        selected.extend(current.keys().filter(|_| all_groups));
+        if all_groups {
+            selected.extend(current.keys());
+        }
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for id in selected {
             let old = current.get(id).map(|(view, _)| view.clone());
@@ -219,7 +221,9 @@ impl ZonePlanner {
         let [before, after] = &group.versions;
         let samples = Vec::from_iter(samples.iter().map(WeightedSample::for_replay));
         let mut effects = PlanEffects::default();
-        if let Some(counted) = group.counted.as_ref().filter(|_| parameters.tests) {
+        if let Some(counted) = group.counted.as_ref()
+            && parameters.tests
+        {
             effects.tests = torii_explain::sampled_routes(
                 &after.gateway,
                 &counted.mesh,

@@ -52,7 +52,9 @@ impl CandidateEffect {
                 let changed = after.snapshot.changed_since(type_url, &before.snapshot);
                 changed.into_iter().next().is_some()
             });
-            if let Some(key) = group.gateway_key().filter(|_| has_changed) {
+            if let Some(key) = group.gateway_key()
+                && has_changed
+            {
                 let gateway = gateways.entry(key).or_default();
                 gateway.proxies.extend(group.proxies.iter().cloned());
                 gateway.add([&before.gateway, &after.gateway]);

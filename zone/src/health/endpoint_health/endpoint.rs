@@ -188,13 +188,12 @@ impl EndpointHealth {
 
     /// Returns why the endpoint is unhealthy, or `None` if it is healthy or its health is unknown.
     pub(crate) fn unhealthy_reason(&self) -> Option<UnhealthyReason> {
-        let unreachable = self
-            .unreachable_since
-            .filter(|_| self.connect_failures >= FAILURE_THRESHOLD);
-        let unreachable =
-            unreachable.map(|since| UnhealthyReason::new(since, FailureKind::Connections));
-        unreachable
-            .or_else(|| self.health_check_failure())
+        if let Some(since) = self.unreachable_since
+            && self.connect_failures >= FAILURE_THRESHOLD
+        {
+            return Some(UnhealthyReason::new(since, FailureKind::Connections));
+        }
+        self.health_check_failure()
             .or_else(|| self.request_failure())
     }
 

@@ -77,9 +77,12 @@ fn add_to_trace(trace: &mut BackendTrace, tracker: &EndpointHealthTracker, proxy
     }
     // Without a hostname, the remaining addresses belong to other subsets of the service or no
     // longer exist.
-    let resolved = reported.iter().filter(|_| has_hostnames);
-    let resolved = resolved.map(|(address, health)| endpoint_trace(address.to_string(), health));
-    trace.addresses.extend(resolved);
+    if has_hostnames {
+        let resolved = reported
+            .iter()
+            .map(|(address, health)| endpoint_trace(address.to_string(), health));
+        trace.addresses.extend(resolved);
+    }
 }
 
 fn endpoint_trace(address: String, health: &EndpointHealth) -> EndpointTrace {

@@ -23,8 +23,11 @@ use crate::problem::problem;
 type InstanceId = (ResourceKey, Option<IpAddr>, u32);
 
 fn instance_id(resource: ResourceKey, address: Option<IpAddr>, port: u32) -> InstanceId {
-    let address = address.filter(|_| is_kubernetes_service(&resource) || is_failover(&resource));
-    (resource, address, port)
+    if is_kubernetes_service(&resource) || is_failover(&resource) {
+        (resource, address, port)
+    } else {
+        (resource, None, port)
+    }
 }
 
 fn is_failover(resource: &ResourceKey) -> bool {

@@ -73,8 +73,10 @@ fn uris(mesh: &str, tags: &BTreeMap<&str, BTreeSet<&str>>) -> Vec<String> {
 /// because only its token must list the Gateway. Admission sets the zone tag, whatever the proxy asks for.
 fn gateway_identity(dataplane: &DataplaneSpec) -> Option<String> {
     let gateway = dataplane.networking.as_ref()?.gateway.as_ref()?;
-    let name =
-        claimed_gateway(&gateway.tags).filter(|_| gateway.r#type() == GatewayType::Builtin)?;
+    if gateway.r#type() != GatewayType::Builtin {
+        return None;
+    }
+    let name = claimed_gateway(&gateway.tags)?;
     Some(zone_identity(&name, gateway.tags.get(ZONE)?))
 }
 

@@ -72,8 +72,11 @@ fn agreed_ports(
     stored: Option<&Resource>,
     conflict: &mut Option<String>,
 ) -> Option<Vec<MeshServicePort>> {
-    let instances = sources.instances(service).filter(|_| is_dns_label(service));
-    let offered: Vec<_> = instances
+    if !is_dns_label(service) {
+        return None;
+    }
+    let offered: Vec<_> = sources
+        .instances(service)
         .map(|member| (&member.name, ports(member, service)))
         .collect();
     let stored = stored.and_then(|stored| Some(MeshService::decode(&stored.spec).ok()?.ports));
