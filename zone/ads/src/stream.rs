@@ -388,7 +388,10 @@ fn is_clean_close(status: &Status) -> bool {
 /// Returns the reason if the client reset the stream.
 fn reset_reason(status: &Status) -> Option<Reason> {
     let error = h2_error(status)?;
-    error.reason().filter(|_| error.is_reset())
+    if !error.is_reset() {
+        return None;
+    }
+    error.reason()
 }
 
 /// Returns the HTTP/2 error that caused a status, if any.

@@ -166,9 +166,11 @@ pub(crate) async fn read_version(envoy: &Path) -> Result<EnvoyVersion, Dataplane
 fn parse_version(text: &str) -> Option<EnvoyVersion> {
     let build = text.split_once("version:")?.1.trim();
     let parts: Vec<&str> = build.split('/').collect();
-    let version = parts.get(1).filter(|_| parts.len() == 5)?;
+    let [_, version, _, _, _] = parts[..] else {
+        return None;
+    };
     Some(EnvoyVersion {
-        version: (*version).to_owned(),
+        version: version.to_owned(),
         build: build.to_owned(),
     })
 }

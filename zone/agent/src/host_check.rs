@@ -37,24 +37,30 @@ impl ExpectedRedirection {
         let Some(ports) = &networking.transparent_proxying else {
             return Self::default();
         };
-        let inbounds = networking.inbound.iter().enumerate();
-        let inbounds = inbounds.filter(|_| ports.redirect_port_inbound != 0);
-        let inbounds = inbounds.filter_map(|(index, inbound)| {
-            let addresses = [
-                &inbound.service_address,
-                &inbound.address,
-                &networking.address,
-            ];
-            let address = addresses.into_iter().find(|address| !address.is_empty())?;
-            let port = [inbound.service_port, inbound.port]
-                .into_iter()
-                .find(|port| *port != 0)?;
-            Some(RedirectedInbound {
-                index,
-                port: inbound.port.try_into().ok()?,
-                application: (address.parse::<IpAddr>().ok()?, port.try_into().ok()?).into(),
-            })
-        });
+        let redirected = if ports.redirect_port_inbound == 0 {
+            &[]
+        } else {
+            &networking.inbound[..]
+        };
+        let inbounds = redirected
+            .iter()
+            .enumerate()
+            .filter_map(|(index, inbound)| {
+                let addresses = [
+                    &inbound.service_address,
+                    &inbound.address,
+                    &networking.address,
+                ];
+                let address = addresses.into_iter().find(|address| !address.is_empty())?;
+                let port = [inbound.service_port, inbound.port]
+                    .into_iter()
+                    .find(|port| *port != 0)?;
+                Some(RedirectedInbound {
+                    index,
+                    port: inbound.port.try_into().ok()?,
+                    application: (address.parse::<IpAddr>().ok()?, port.try_into().ok()?).into(),
+                })
+            });
         Self {
             inbounds: inbounds.collect(),
             ipv4_only: ports.ip_family_mode() == IpFamilyMode::IPv4

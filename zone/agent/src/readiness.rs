@@ -184,10 +184,11 @@ async fn probe_application(
     request: Request,
 ) -> StatusCode {
     let (head, _) = request.into_parts();
-    let path = head
-        .uri
-        .path_and_query()
-        .filter(|_| head.method == Method::GET);
+    let path = if head.method == Method::GET {
+        head.uri.path_and_query()
+    } else {
+        None
+    };
     let probe = probes
         .iter()
         .find(|probe| path.is_some_and(|path| probe.matches(path)));

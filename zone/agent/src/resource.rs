@@ -214,8 +214,11 @@ impl StartingProxy {
             role,
             tags,
             outbound_port: port(ports.redirect_port_outbound),
-            inbound_port: port(ports.redirect_port_inbound)
-                .filter(|_| !networking.inbound.is_empty()),
+            inbound_port: if networking.inbound.is_empty() {
+                None
+            } else {
+                port(ports.redirect_port_inbound)
+            },
             expected,
             listen_address: None,
         })

@@ -115,10 +115,8 @@ impl AgentFlags {
         } else {
             prepared.readiness.wait().await;
         }
-        if let Some(traffic) = prepared
-            .traffic
-            .as_ref()
-            .filter(|_| is_successor || self.replace)
+        if let Some(traffic) = prepared.traffic.as_ref()
+            && (is_successor || self.replace)
         {
             traffic.report_at_once();
         }
@@ -150,10 +148,10 @@ impl AgentFlags {
         }
         // Bind now, so that a startup probe waits in the backlog instead of being refused. If a
         // previous instance still has the port, it is bound again later.
-        let readiness_listener = self
-            .readiness_address
-            .filter(|_| !is_successor)
-            .and_then(|address| ReadinessPort::bind(address, false).ok());
+        let readiness_listener = match self.readiness_address {
+            Some(address) if !is_successor => ReadinessPort::bind(address, false).ok(),
+            _ => None,
+        };
         let proxy = self.load_proxy().await?;
         if is_successor && !proxy.may_be_builtin_gateway() {
             return Err(DataplaneError::Flag {

@@ -72,7 +72,11 @@ impl UpstreamResolvers {
         let mut servers = self.servers.borrow().clone();
         servers.retain(|server| !self.local_addresses.contains(server));
         // Retry a single resolver once, in case the packet was lost.
-        let retry = servers.first().filter(|_| servers.len() == 1);
+        let retry = if servers.len() == 1 {
+            servers.first()
+        } else {
+            None
+        };
         let mut error_response = None;
         for (n, &server) in servers.iter().chain(retry).enumerate() {
             let has_fallback = n + 1 < servers.len();

@@ -40,7 +40,13 @@ impl Endpoints {
     pub fn failover_zone(&self, fails: impl Fn(&Endpoint) -> bool) -> Option<&str> {
         let priorities = &self.localities.as_ref()?.priorities;
         let working = self.endpoints.iter().filter(|endpoint| !fails(endpoint));
-        let zones = working.map(|endpoint| endpoint.zone().filter(|_| endpoint.is_failover()));
+        let zones = working.map(|endpoint| {
+            if endpoint.is_failover() {
+                endpoint.zone()
+            } else {
+                None
+            }
+        });
         zones.min_by_key(|zone| zone.and_then(|zone| priorities.get(zone)))?
     }
 }

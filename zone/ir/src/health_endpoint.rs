@@ -198,7 +198,7 @@ impl HealthEndpoint {
                 let zone = endpoint.zone().filter(|zone| *zone != &*gateway.zone)?;
                 Some((priority(gateway, cluster, zone), zone))
             });
-        let zone = remote.min().filter(|_| healthy == 0);
+        let zone = if healthy == 0 { remote.min() } else { None };
         Some((
             format!("{}, which serves {}, {state}", rule.route, rule.path),
             zone.map(|(_, zone)| zone.to_owned()),

@@ -364,7 +364,10 @@ fn published_ports(rules: &str, addresses: &[IpAddr]) -> Vec<u16> {
     while let Some(chain) = pending.pop() {
         for rule in &chains.remove(chain).unwrap_or_default() {
             let destination = rule_option(rule, "-d").and_then(|network| network.parse().ok());
-            match rule_option(rule, "-j").filter(|_| destination.is_none_or(is_reachable)) {
+            if !destination.is_none_or(is_reachable) {
+                continue;
+            }
+            match rule_option(rule, "-j") {
                 Some("DNAT") if rule_option(rule, "-p") == Some("tcp") => {
                     ports.extend(
                         rule_option(rule, "--dport").and_then(|port| port.parse::<u16>().ok()),

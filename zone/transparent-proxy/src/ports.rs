@@ -186,7 +186,13 @@ pub(crate) fn format_port_set(ports: &[PortRange]) -> String {
 
 fn parse_range<N: FromStr + PartialOrd + Copy>(text: &str) -> Option<(N, N)> {
     // `parse` would accept a leading `+`.
-    let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with('+'));
+    let number = |text: &str| {
+        if text.starts_with('+') {
+            None
+        } else {
+            text.parse().ok()
+        }
+    };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (number(first)?, number(last)?);
     (first <= last).then_some((first, last))

@@ -61,7 +61,10 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
         .users
         .iter()
         .any(ExcludedUids::excludes_dns);
-    if let Some(server) = forwarder.filter(|_| redirects_all_dns && !excludes_forwarder) {
+    if let Some(server) = forwarder
+        && redirects_all_dns
+        && !excludes_forwarder
+    {
         fail(format!(
             "nameserver {server} in /etc/resolv.conf is a local forwarder, and --redirect-all-dns-traffic would loop its queries back to it; exclude its user with --exclude-outbound-ports-for-uids udp:53:UID, or omit the flag"
         ));
@@ -78,7 +81,9 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
             "this host has no default route, so connections to VIPs fail before they can be redirected; run `ip route add {vip_cidr} dev {device}` (the device must not be lo)"
         ));
     }
-    if let Some(port) = config.inbound_port.filter(|_| host.has_firewall) {
+    if let Some(port) = config.inbound_port
+        && host.has_firewall
+    {
         warn(format!(
             "a firewall on this host restricts inbound ports and will see all redirected connections on port {port}; allow that port (`ufw allow {port}/tcp`)"
         ));
@@ -89,7 +94,9 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
             !config.ipv6 && !address.is_loopback() && !address.is_unicast_link_local()
         }
     });
-    if let Some(address) = unredirected.filter(|_| config.inbound_port.is_some()) {
+    if let Some(address) = unredirected
+        && config.inbound_port.is_some()
+    {
         warn(format!(
             "IPv6 is not redirected, so any client can connect to {address} without mTLS or a TrafficPermission; omit --ip-family-mode ipv4, or block inbound IPv6 in a firewall"
         ));

@@ -158,7 +158,11 @@ impl Session {
                 let earlier = state.retrying.remove(&name);
                 self.warming.cancel_wait(&name, &version);
                 let is_truncated = lacks_reason(message);
-                let shorter = resource.unscoped.as_ref().filter(|_| is_truncated);
+                let shorter = if is_truncated {
+                    resource.unscoped.as_ref()
+                } else {
+                    None
+                };
                 let fallback = match type_url {
                     TypeUrl::Route => closed_table.take(),
                     _ => without_logs(type_url, shorter.unwrap_or(resource)),

@@ -76,12 +76,15 @@ impl TypeState {
         let is_tracked = type_url == TypeUrl::Route
             || matches!(type_url, TypeUrl::Listener | TypeUrl::ScopedRoute)
                 && self.subscription.is_wildcard();
-        let Some(pending) = self.pending.as_ref().filter(|_| is_tracked) else {
-            return self
-                .acked
-                .iter()
-                .map(|(name, entry)| (&**name, entry))
-                .collect();
+        let pending = match &self.pending {
+            Some(pending) if is_tracked => pending,
+            _ => {
+                return self
+                    .acked
+                    .iter()
+                    .map(|(name, entry)| (&**name, entry))
+                    .collect();
+            }
         };
         let unsent = pending.upserts.iter().chain(&pending.removals);
         let unsent = unsent.chain(self.quarantine.keys()).map(AsRef::as_ref);

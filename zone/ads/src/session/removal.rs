@@ -105,8 +105,10 @@ impl Session {
         let oldest = unacked.map(|response| response.nonce).min();
         let barriers = std::mem::take(&mut self.pending_removals);
         let removed = self.take_removals(TypeUrl::ScopedRoute, |name| {
-            let barrier = barriers.get(name).filter(|_| !selected.contains(name));
-            barrier.is_some_and(|last| oldest.is_none_or(|oldest| oldest > *last))
+            !selected.contains(name)
+                && barriers
+                    .get(name)
+                    .is_some_and(|last| oldest.is_none_or(|oldest| oldest > *last))
         });
         self.pending_removals = barriers;
         removed

@@ -38,8 +38,13 @@ impl HttpTarget {
         for _ in 0..MAX_REQUESTS {
             let response = self.send(headers.clone()).await?;
             let is_redirect = matches!(response.status().as_u16(), 301..=303 | 307 | 308);
-            let location = response.headers().get(LOCATION).filter(|_| is_redirect);
-            let location = location.map(|value| String::from_utf8_lossy(value.as_bytes()));
+            if !is_redirect {
+                return Ok(response.status());
+            }
+            let location = response
+                .headers()
+                .get(LOCATION)
+                .map(|value| String::from_utf8_lossy(value.as_bytes()));
             let Some((next, location)) =
                 location.and_then(|location| Some((self.follow(&location)?, location)))
             else {

@@ -86,7 +86,11 @@ impl<'a> TrafficEntry<'a> {
             has_unknown_key: details.starts_with(UNKNOWN_KEY),
             outcome,
             cause,
-            duration_us: duration.parse().ok().filter(|_| status != "101"),
+            duration_us: if status == "101" {
+                None
+            } else {
+                duration.parse().ok()
+            },
             is_answered: details == "via_upstream" && cause.is_none(),
             waited_us: match outcome {
                 Outcome::Canceled => waiting_time_us(times),

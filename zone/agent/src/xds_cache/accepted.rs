@@ -379,7 +379,10 @@ impl AcceptedConfig {
         if self.is_connected && !self.is_canary {
             self.stable = None;
         }
-        let Some(listeners) = self.types.get_mut(LISTENER).filter(|_| self.is_connected) else {
+        if !self.is_connected {
+            return;
+        }
+        let Some(listeners) = self.types.get_mut(LISTENER) else {
             return;
         };
         self.rejected.retain(|name, minutes| {

@@ -119,9 +119,10 @@ impl SavedConfig {
 
     /// Returns when the configuration was saved, if it is from a file.
     pub(crate) fn saved_at(&self) -> Option<Timestamp> {
-        Timestamp::from_second(self.saved_at)
-            .ok()
-            .filter(|_| self.saved_at != 0)
+        if self.saved_at == 0 {
+            return None;
+        }
+        Timestamp::from_second(self.saved_at).ok()
     }
 }
 
