@@ -180,7 +180,7 @@ fn parse_excluded_ports(metadata: &Struct) -> Arc<[RangeInclusive<u16>]> {
 }
 
 /// Returns whether the operator turned off strict inbound ports. An agent that predates the feature
-/// also omits it, but nobody chose that, so its ports are closed.
+/// also omits it, but not by choice, so its ports are closed.
 fn disables_strict_ports(metadata: &Struct) -> bool {
     let version = text_field(metadata, &["version", "kumaDp", "version"]);
     let mut numbers = version.split('.').map_while(|number| number.parse().ok());

@@ -13,7 +13,7 @@ use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 use crate::backend_tls::TlsPolicyTable;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
-use crate::failover::{FailoverScope, obstacle};
+use crate::failover::{FailoverScope, why_unsupported};
 use crate::gateway::RouteParent;
 use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
@@ -208,7 +208,7 @@ impl RouteBackends<'_, '_> {
         Ok(target)
     }
 
-    /// Whoever names a host can reach any address, also a Service of another namespace. The classes of
+    /// A user who names a host can reach any address, also a Service of another namespace. The classes of
     /// all the route's Gateways must allow that.
     fn allows_any_host(&self) -> bool {
         !self.parents.is_empty()
@@ -295,7 +295,7 @@ impl RouteBackends<'_, '_> {
     }
 
     /// Returns `None` if the service does not exist, and an error if it has a client key that one
-    /// of the Gateways may not receive. Whoever owns a Gateway can read its configuration.
+    /// of the Gateways may not receive. The owner of a Gateway can read its configuration.
     fn find_in_mesh(&mut self, backend: &MeshBackend) -> Option<Result<BackendTarget, ApiFailure>> {
         let (lookup, results) = &mut self.mesh;
         let service = self.parents.iter().find_map(|parent| {
@@ -364,7 +364,7 @@ pub(crate) fn resolve_service(
     policies: &TlsPolicyTable,
 ) -> Option<ResolvedService> {
     let (local, table) = (local_service(used, objects, policies), &objects.failover);
-    if !table.gateways.contains_key(gateway) || obstacle(used, objects, policies).is_some() {
+    if !table.gateways.contains_key(gateway) || why_unsupported(used, objects, policies).is_some() {
         return local;
     }
     if used.is_host() || objects.services.find(&used.service, false).is_some() {

@@ -31,7 +31,7 @@ struct Port {
 
 impl Port {
     /// Returns the other uses of the same socket.
-    fn rivals(self) -> impl Iterator<Item = Self> {
+    fn other_uses(self) -> impl Iterator<Item = Self> {
         let all = TCP_PROTOCOLS.map(|protocol| Self { protocol, ..self });
         all.into_iter()
             .filter(move |other| *other != self && self.protocol != PortProtocol::Udp)
@@ -175,12 +175,12 @@ impl PortClaims {
             let listener = &mut listeners[*index];
             let port = address.port.number;
             // A listener that loses to an earlier object takes nothing from its siblings.
-            let has_rival = !self.is_held_before(address.port, owner)
-                && address.port.rivals().any(|rival| {
-                    self.is_held_before(rival, owner)
-                        || claims.iter().any(|sibling| sibling.address.port == rival)
+            let has_conflict = !self.is_held_before(address.port, owner)
+                && address.port.other_uses().any(|other| {
+                    self.is_held_before(other, owner)
+                        || claims.iter().any(|sibling| sibling.address.port == other)
                 });
-            if has_rival {
+            if has_conflict {
                 let message = format!(
                     "another listener uses port {port} with another protocol: change the port of one"
                 );
@@ -255,20 +255,20 @@ impl PortClaims {
     fn mark_neighbors(&self, owner: &Arc<OwnerId>, claim: &Claim, affected: &mut AffectedOwners) {
         let address = &claim.address;
         if claim.is_held {
-            let mut rivals: Vec<&Position> = self.all.get(address).collect();
+            let mut conflicting: Vec<&Position> = self.all.get(address).collect();
             if !self.is_held_before(address.port, owner) {
-                rivals.extend(
+                conflicting.extend(
                     address
                         .port
-                        .rivals()
+                        .other_uses()
                         .flat_map(|port| on_port(&self.all, port)),
                 );
             }
             affected.conflicts.extend(
-                rivals
+                conflicting
                     .into_iter()
                     .map(owner_of)
-                    .filter(|rival| rival > owner),
+                    .filter(|other| other > owner),
             );
         }
         let outputs = &mut affected.outputs;

@@ -298,7 +298,7 @@ impl FailoverTable {
 }
 
 /// Returns why a Service port or host cannot fail over, as the end of a sentence about it.
-pub(crate) fn obstacle(
+pub(crate) fn why_unsupported(
     used: &ServicePortUse,
     objects: &ApiObjects,
     policies: &TlsPolicyTable,
@@ -391,7 +391,7 @@ impl RouteBackends<'_, '_> {
         let inputs = inputs.map(|input| input(used.service.clone()));
         self.reader.inputs.extend(inputs);
         let objects = self.reader.objects;
-        obstacle(used, objects, self.policies).is_none()
+        why_unsupported(used, objects, self.policies).is_none()
             && self.parents.iter().all(|parent| {
                 let offers = objects.failover.offers(&parent.gateway, used);
                 offers.is_some_and(|(_, offers)| !offers.is_empty())

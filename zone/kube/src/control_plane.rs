@@ -74,7 +74,7 @@ impl ControlPlaneClient {
     fn new(target: &ControlPlaneTarget) -> Result<Self, String> {
         let rest = RestClient::new(target)
             .map_err(|error| error.summary())?
-            // Kubernetes has stored the objects, so a refusal would reach nobody.
+            // Kubernetes has stored the objects, so a refusal would reach no user.
             .with_unprotected(OnUnprotected::Close)
             // Controllers retry with their own backoff.
             .with_retry_timeout(Duration::ZERO);

@@ -28,7 +28,7 @@ impl ProxyAdmission {
     }
 }
 
-/// Renews the tokens of the zone's proxies, whoever issued them.
+/// Renews the tokens of the zone's proxies, regardless of their issuer.
 #[derive(Debug)]
 pub(crate) struct ProxyTokenService {
     admission: ProxyAdmission,

@@ -9,7 +9,7 @@ use torii_ir::edge::LimitDescriptor;
 use super::table::CountedGateway;
 
 /// Maximum number of clients of one policy. Beyond it the oldest windows end early, so new clients are
-/// never refused. Whoever has that many keys gains little from a new window.
+/// never refused. A client with that many keys gains little from a new window.
 const MAX_POLICY_CLIENTS: usize = 100_000;
 /// Maximum number of clients of all policies of a gateway, at about 100 bytes each. Beyond it the policy
 /// with the most clients loses windows.

@@ -15,7 +15,7 @@ const TYPES: [TypeUrl; 2] = [TypeUrl::ScopedRoute, TypeUrl::Route];
 
 /// Why an index cannot be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Obstacle {
+enum HoldReason {
     /// A table is on its way.
     Pending,
     /// Envoy rejects a table, and the old index still serves its paths.
@@ -33,11 +33,12 @@ impl Session {
         let pending = self.types[TypeUrl::Route as usize].pending.iter();
         for name in pending.flat_map(|pending| &pending.upserts) {
             let index = snapshot.get(TypeUrl::Route, name);
-            let Some(obstacle) = index.and_then(|index| self.obstacle(index, snapshot)) else {
+            let Some(hold_reason) = index.and_then(|index| self.hold_reason(index, snapshot))
+            else {
                 continue;
             };
             blocked.insert(name.clone());
-            if obstacle == Obstacle::Rejected {
+            if hold_reason == HoldReason::Rejected {
                 held.insert(name.clone());
             }
         }
@@ -81,7 +82,7 @@ impl Session {
             .collect()
     }
 
-    fn obstacle(&self, index: &XdsResource, snapshot: &XdsSnapshot) -> Option<Obstacle> {
+    fn hold_reason(&self, index: &XdsResource, snapshot: &XdsSnapshot) -> Option<HoldReason> {
         let states = TYPES.map(|type_url| (type_url, &self.types[type_url as usize]));
         let mut has_rejected = false;
         for name in &index.routes {
@@ -95,7 +96,7 @@ impl Session {
                 .iter()
                 .any(|(type_url, state)| state.is_quarantined(name, snapshot.get(*type_url, name)));
             if !has_rejected {
-                return Some(Obstacle::Pending);
+                return Some(HoldReason::Pending);
             }
         }
         if index.routes.is_empty() || self.lacks(TypeUrl::Route, &index.name) {
@@ -107,14 +108,14 @@ impl Session {
             |name: &&Arc<str>| old.is_none_or(|old| old.routes.binary_search(name).is_err());
         let new = Vec::from_iter(index.routes.iter().filter(is_new));
         if self.lacks_login_secret(&new, snapshot) {
-            return Some(Obstacle::Pending);
+            return Some(HoldReason::Pending);
         }
         // The old index may be less protected.
         let is_protected = |name: &&Arc<str>| {
             let table = snapshot.get(TypeUrl::Route, name);
             table.is_some_and(|table| table.filters.restricts())
         };
-        (has_rejected && !new.iter().any(is_protected)).then_some(Obstacle::Rejected)
+        (has_rejected && !new.iter().any(is_protected)).then_some(HoldReason::Rejected)
     }
 
     /// Returns whether one of `tables` waits for a secret. Envoy acknowledges the table of a login

@@ -1,5 +1,5 @@
 //! Tells a backend that hangs from clients that leave. Any client can abandon a long poll or a slow
-//! request, so that is a failure only while the backend answers nobody.
+//! request, so that is a failure only while the backend answers no client.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -13,7 +13,7 @@ const MAX_REFUSED_SHARE: f64 = 0.5;
 const STEADY_SECONDS: f64 = 60.0;
 const STEADY_REQUESTS: f64 = 100.0;
 
-/// A limit that all clients share. Samples cannot judge one per client.
+/// A limit that all clients share. Samples cannot evaluate one per client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Limit {
     source: ir::Source,

@@ -10,7 +10,7 @@ use torii_ir::{self as ir, Traffic};
 
 use crate::matching::describe_conditions;
 
-/// Returns the routes of `before` that admit nobody in `after`, and the ports that start or stop
+/// Returns the routes of `before` that admit no client in `after`, and the ports that start or stop
 /// requiring the PROXY protocol. A new route may be meant to block a path, so it is not listed.
 pub fn lockouts(before: &ir::Gateway, after: &ir::Gateway) -> Vec<ClientEffect> {
     let effect = |message: String, resource: &ir::ResourceRef| ClientEffect {
@@ -67,7 +67,7 @@ fn proxy_protocol_by_port(gateway: &ir::Gateway) -> BTreeMap<u32, bool> {
     ports
 }
 
-/// Returns the route and a description of each match that admits nobody, or of each other one.
+/// Returns the route and a description of each match that admits no client, or of each other one.
 fn matches_by_access(gateway: &ir::Gateway, closed: bool) -> BTreeSet<(&ir::ResourceRef, String)> {
     let mut cache = AddressCache::default();
     let mut found = BTreeSet::new();
@@ -102,7 +102,7 @@ pub(super) struct AddressCache(BTreeMap<Vec<ir::Source>, bool>);
 
 impl AddressCache {
     /// Returns whether no client passes all `rules`. IPv6 clients count only if a rule allows them
-    /// by name, because whoever denies `0.0.0.0/0` rarely means to serve only those.
+    /// by name, because a user who denies `0.0.0.0/0` rarely means to serve only those.
     pub(super) fn admits_nobody(&mut self, rules: &[AddressRule]) -> bool {
         if rules.is_empty() {
             return false;

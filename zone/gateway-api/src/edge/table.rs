@@ -246,7 +246,7 @@ impl EdgePolicyTable {
         target: &EdgeTarget,
     ) -> Option<ApiFailure> {
         let (resolved, key) = (&policy.resolved, policy.stored_key(target));
-        let rivals = self.targeting(&key).filter(|(other, other_target)| {
+        let conflicting = self.targeting(&key).filter(|(other, other_target)| {
             let [mine, theirs] = [target, other_target]
                 .map(|each| (&each.reference.section_name, &each.reference.tags));
             other.resolved.kind == resolved.kind
@@ -254,7 +254,7 @@ impl EdgePolicyTable {
                 && other.meta.is_global == policy.meta.is_global
                 && other.is_applied()
         });
-        let (winner, _) = rivals.min_by_key(|(other, _)| &other.resolved.precedence)?;
+        let (winner, _) = conflicting.min_by_key(|(other, _)| &other.resolved.precedence)?;
         (!resolved.adds_up() && winner.meta.key != policy.meta.key).then(|| {
             let message = format!(
                 "{}: the older {} {} has the same target: merge the two, or delete one",
@@ -292,7 +292,7 @@ impl EdgePolicyTable {
 }
 
 impl CheckedEdgePolicy {
-    /// An invalid policy that restricts nobody is skipped.
+    /// An invalid policy that restricts no client is skipped.
     fn is_applied(&self) -> bool {
         self.failure.is_none() || edge::is_restriction(self.resolved.kind)
     }

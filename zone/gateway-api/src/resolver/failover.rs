@@ -18,7 +18,7 @@ use super::GatewayResolver;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
-use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
+use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, why_unsupported};
 use crate::model::ResolvedGateway;
 use crate::reference::ApiFailure;
 
@@ -318,7 +318,7 @@ impl GatewayResolver {
         if failover.sends() {
             for used in backends.services.keys() {
                 if used.scope != FailoverScope::Excluded
-                    && let Some(why) = obstacle(used, &self.objects, &self.policies)
+                    && let Some(why) = why_unsupported(used, &self.objects, &self.policies)
                 {
                     all.insert(format!("{used} {why}"));
                 }

@@ -50,7 +50,7 @@ pub struct Authentication {
     pub source: Source,
     /// The alternatives, of which [`Self::selects`] picks one. Not empty, and each kind at most once.
     pub methods: Vec<AuthenticationMethod>,
-    /// The [names](AuthenticationMethod::name) of the alternatives that admit nobody.
+    /// The [names](AuthenticationMethod::name) of the alternatives that admit no client.
     #[serde(skip_serializing_if = "is_default")]
     pub unenforced: Vec<&'static str>,
     /// Whether a step before all policies selects the method: the addresses, the first whose credential

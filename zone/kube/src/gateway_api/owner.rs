@@ -17,7 +17,7 @@ pub(super) enum ResourceOwner {
     ThisCluster,
     /// The global control plane, seen from a zone. Holds the objects that the resource uses.
     Global(Vec<WatchedKey>),
-    /// Another client, or nobody.
+    /// Another client, or none.
     #[default]
     Other,
 }

@@ -178,7 +178,7 @@ impl StatusReports {
                     match parent.and_then(|parent| cache.target_of(&parent)) {
                         Some(target) if target != cache.target => EntryOwner::Other,
                         Some(_) if is_selected => EntryOwner::This,
-                        _ => EntryOwner::Nobody,
+                        _ => EntryOwner::Orphaned,
                     }
                 };
                 let parents = status.as_ref().map(|status| &status.parents[..]);
@@ -272,7 +272,7 @@ impl StatusReports {
 }
 
 /// Returns the status of a ListenerSet that claims to be accepted although its Gateway is gone. The
-/// status does not name its controller, but the claim is wrong whoever made it.
+/// status does not name its controller, but the claim is wrong in any case.
 fn without_gateway(
     key: &WatchedKey,
     set: &ApiObject,

@@ -27,7 +27,7 @@ pub(super) enum EntryOwner {
     /// The controller for the other control plane.
     Other,
     /// The entry is left over, because Torii does not serve the object for that parent.
-    Nobody,
+    Orphaned,
 }
 
 /// The fields of an object's status that must change.
@@ -127,7 +127,7 @@ impl<'a> StatusPatch<'a> {
         for before in items(&self.before[list]) {
             let is_torii = before["controllerName"] == CONTROLLER;
             match is_torii.then(|| owner(&before[field])) {
-                Some(EntryOwner::Nobody) => {}
+                Some(EntryOwner::Orphaned) => {}
                 Some(EntryOwner::This) if parents.is_some() => {
                     let index = wanted.iter().position(|(name, _)| *name == before[field]);
                     entries.extend(index.map(|index| entry(wanted.remove(index), before)));

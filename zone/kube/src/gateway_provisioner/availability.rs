@@ -23,7 +23,7 @@ pub(super) struct BudgetSettings {
 }
 
 impl BudgetSettings {
-    /// Returns the budget if the Deployment has more than one replica, whoever has scaled it.
+    /// Returns the budget if the Deployment has more than one replica, regardless of what scaled it.
     pub(super) fn build(
         &self,
         workload: &GatewayWorkload,

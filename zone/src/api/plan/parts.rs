@@ -7,7 +7,7 @@ use torii_api_types::status::original_key;
 use torii_ir as ir;
 use torii_status_proto::traffic::v1::HostEvent;
 
-/// The parts of a gateway that the health gate judges by themselves.
+/// The parts of a gateway that the health gate evaluates separately.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangedParts {
     /// The candidate's changed rules, by the names of their routes in Envoy.

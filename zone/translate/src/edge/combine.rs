@@ -166,13 +166,13 @@ impl Combination {
                     .iter()
                     .any(|other| other.policy.source == policy.source)
                 {
-                    kinds.insert(rivals(policy));
+                    kinds.insert(conflict_key(policy));
                 } else if policy.adds_up() {
                     selected.push(candidate);
-                } else if kinds.insert(rivals(policy)) {
+                } else if kinds.insert(conflict_key(policy)) {
                     match selected
                         .iter_mut()
-                        .find(|broader| rivals(&broader.policy) == rivals(policy))
+                        .find(|broader| conflict_key(&broader.policy) == conflict_key(policy))
                     {
                         Some(broader)
                             if policy.kind == "AuthenticationPolicy"
@@ -365,7 +365,7 @@ fn limits_by_identity(policy: &ResolvedPolicy) -> bool {
 }
 
 /// Identifies the policies of which only one applies. A rewrite does not replace a direct response.
-fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
+fn conflict_key(policy: &ResolvedPolicy) -> (&'static str, bool) {
     (
         policy.kind,
         matches!(policy.content, Ok(PolicyContent::Rewrite(_))),

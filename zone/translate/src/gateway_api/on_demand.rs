@@ -129,7 +129,7 @@ impl ListenerGroups {
         }
         let port = port_name(input.gateway, listener);
         let mut report = Diagnostics::default();
-        if let Some(cause) = obstacle(listener, &input.gateway.listeners) {
+        if let Some(cause) = why_needs_chain(listener, &input.gateway.listeners) {
             let location = DiagnosticLocation {
                 xds_name: &port,
                 resource: &listener.source.resource.key(),
@@ -160,7 +160,7 @@ fn may_share(listener: &ResolvedListener) -> bool {
 }
 
 /// Returns why a listener needs a chain although it [may share](may_share) one, with the fix.
-fn obstacle(listener: &ResolvedListener, all: &ResolvedListeners) -> Option<&'static str> {
+fn why_needs_chain(listener: &ResolvedListener, all: &ResolvedListeners) -> Option<&'static str> {
     if is_covered(listener, all) {
         Some(
             "a listener with a wildcard or no hostname covers it: narrow that listener, or move it to another port or Gateway",

@@ -83,10 +83,10 @@ pub(super) fn tls<'a>(
         (served, specificity(declared), route.precedence())
     });
     let mut traffic = BTreeMap::new();
-    for rivals in claims.chunk_by(|left, right| left.0 == right.0) {
-        let (served, _, winner) = rivals[0];
+    for conflicting in claims.chunk_by(|left, right| left.0 == right.0) {
+        let (served, _, winner) = conflicting[0];
         traffic.insert(served, forward(input, listener, winner, report));
-        let routes = rivals.iter().map(|(.., route)| *route);
+        let routes = conflicting.iter().map(|(.., route)| *route);
         let scope = format!(" for {served}");
         report_shadowed(input, listener, &scope, winner, routes, report);
     }

@@ -29,12 +29,12 @@ pub(super) fn split(host: &VirtualHost) -> Option<Vec<Arc<Route>>> {
             routes.push(route.clone());
             continue;
         }
-        let obstacle = routes.iter().rposition(|earlier| {
+        let last_conflict = routes.iter().rposition(|earlier| {
             earlier.is_grpc()
                 || hostname(earlier) != hostname(route)
                 || !may_hand_over(earlier, route, host)
         });
-        let position = obstacle.map_or(0, |last| last + 1);
+        let position = last_conflict.map_or(0, |last| last + 1);
         // A shadowed match keeps its conditions, so that it is reported.
         if routes[..position]
             .iter()

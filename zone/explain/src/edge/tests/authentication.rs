@@ -34,7 +34,7 @@ fn alternatives_select_one_method() {
         let outside = format!("https://a.example{request} | from 198.51.100.1");
         assert_outcome(&[policy], &outside, expected);
     }
-    // Without TLS, only the login admits nobody.
+    // Without TLS, only the login admits no client.
     let browser = "/shop | sec-fetch-mode: navigate | from 198.51.100.1";
     assert_outcome(&[policy], browser, "401");
     let office = "/shop | authorization: Bearer a | from 192.0.2.7";

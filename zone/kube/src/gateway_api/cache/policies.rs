@@ -117,7 +117,7 @@ impl ClusterCache {
         match (is_own, self.selection.contains(policy)) {
             (false, _) => EntryOwner::Other,
             (true, true) => EntryOwner::This,
-            (true, false) => EntryOwner::Nobody,
+            (true, false) => EntryOwner::Orphaned,
         }
     }
 
