@@ -107,13 +107,13 @@ pub(super) fn report(installation: &Installation<'_>, report: &mut MigrationRepo
         return;
     };
     zones.names.insert(rename.old);
-    let own = zone_after_import(installation);
+    let zone_documents = zone_after_import(installation);
     let mut after = match installation.current {
         Some(current) => place(current, true, options),
         None => input,
     };
     after.retain(|placed| placed.zone != Some(rename.new));
-    after.extend(own.iter().map(|document| PlacedDocument {
+    after.extend(zone_documents.iter().map(|document| PlacedDocument {
         document,
         zone: Some(rename.new),
     }));

@@ -231,8 +231,8 @@ impl<'a> ImportPlan<'a> {
             };
             self.report.add(MigrationStatus::Imported, key, detail);
             // The control plane sends only the first warnings.
-            let own = resource.parsed.warnings().into_iter();
-            warnings.extend(own.map(|warning| format!("{key}: {warning}")));
+            let parse_warnings = resource.parsed.warnings().into_iter();
+            warnings.extend(parse_warnings.map(|warning| format!("{key}: {warning}")));
         }
         self.report_warnings(&warnings);
         let report = &mut self.report;

@@ -131,11 +131,11 @@ pub fn from_resources(documents: &[KumaDocument], listener: &TestedListener<'_>)
         let served = served.get(mesh).unwrap_or(&unknown);
         let pairs = served
             .iter()
-            .flat_map(|own| wanted.iter().map(move |name| (*own, *name)));
-        let narrower = pairs.filter_map(|(own, name)| {
-            covers(own, name)
+            .flat_map(|served_host| wanted.iter().map(move |name| (*served_host, *name)));
+        let narrower = pairs.filter_map(|(served_host, name)| {
+            covers(served_host, name)
                 .then_some(name)
-                .or_else(|| covers(name, own).then_some(own))
+                .or_else(|| covers(name, served_host).then_some(served_host))
         });
         narrower
             .map(|pattern| listener.example_host(pattern))

@@ -111,9 +111,9 @@ pub fn absent_proxies(export: &[KumaDocument], global: &[KumaDocument], zone: &s
             "is not at the global control plane; wait until the zone has synced, and export it again",
         ),
     ];
-    let absent = sides.into_iter().flat_map(|(own, other, reason)| {
+    let absent = sides.into_iter().flat_map(|(documents, other, reason)| {
         let other: BTreeSet<_> = other.iter().map(|document| &document.key).collect();
-        let proxies = own.iter().filter(is_proxy);
+        let proxies = documents.iter().filter(is_proxy);
         let absent = proxies.filter(move |proxy| !other.contains(&proxy.key));
         absent.map(move |proxy| format!("{} {reason}", proxy.key))
     });

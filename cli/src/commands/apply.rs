@@ -184,10 +184,14 @@ impl SubmitArgs {
 
 /// Tells the documents that are stored at completion from those that are stored already.
 fn render_staged(applied: &BatchResponse, rollout: &RolloutStatus) -> String {
-    let staged = BTreeSet::from_iter(rollout.resources.iter().map(|own| &own.resource));
-    let lines = applied.outcomes.iter().map(|own| {
-        let is_staged = staged.contains(&ResourceKey::new(&own.kind, &own.mesh, &own.name));
-        format!("{own}{}\n", if is_staged { " (staged)" } else { "" })
+    let staged = BTreeSet::from_iter(rollout.resources.iter().map(|change| &change.resource));
+    let lines = applied.outcomes.iter().map(|document| {
+        let is_staged = staged.contains(&ResourceKey::new(
+            &document.kind,
+            &document.mesh,
+            &document.name,
+        ));
+        format!("{document}{}\n", if is_staged { " (staged)" } else { "" })
     });
     lines.collect()
 }

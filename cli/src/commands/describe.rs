@@ -120,9 +120,9 @@ async fn zones_with_keys(
         zones.filter(|zone| scope.contains(&zone.name)).collect()
     } else if has_placement(kind) {
         let placements = client.secret_placements().await?;
-        let placement = placements
-            .iter()
-            .find(|own| own.kind == kind.name && own.mesh == key.mesh && own.name == key.name);
+        let placement = placements.iter().find(|placement| {
+            placement.kind == kind.name && placement.mesh == key.mesh && placement.name == key.name
+        });
         let has_secret = |zone: &&ReportedZone| {
             placement.is_some_and(|placement| placement.zones.contains(&zone.name))
         };

@@ -194,10 +194,10 @@ impl ShowPlan {
 
 /// Writes one test for each rule, whichever zones sampled it. Returns their number.
 fn save_tests(path: &Path, samples: Vec<SampledRoute>) -> Result<usize, Failure> {
-    let by_rule = samples.into_iter().filter_map(|own| {
-        let gateway = (own.mesh.clone(), own.gateway.clone());
-        let key = (gateway, own.route.clone(), own.rule);
-        Some((key, RouteTest::from_sample(own)?))
+    let by_rule = samples.into_iter().filter_map(|sample| {
+        let gateway = (sample.mesh.clone(), sample.gateway.clone());
+        let key = (gateway, sample.route.clone(), sample.rule);
+        Some((key, RouteTest::from_sample(sample)?))
     });
     let tests = Vec::from_iter(BTreeMap::from_iter(by_rule).into_values());
     let text = serialize_document(&tests, OutputFormat::Yaml)?;

@@ -137,13 +137,15 @@ impl Rollout {
         let (target, command, reason) = match self.command {
             RolloutSubcommand::List(common) => return list(&common, terminal).await,
             RolloutSubcommand::Status(status) => return status.run(terminal).await,
-            RolloutSubcommand::Promote(own) => {
-                (own.target, RolloutCommand::Promote, own.emergency.reason)
-            }
+            RolloutSubcommand::Promote(promote) => (
+                promote.target,
+                RolloutCommand::Promote,
+                promote.emergency.reason,
+            ),
             RolloutSubcommand::Pause(target) => (target, RolloutCommand::Pause, None),
             RolloutSubcommand::Abort(target) => (target, RolloutCommand::Abort, None),
-            RolloutSubcommand::Retry(own) => {
-                (own.target, RolloutCommand::Retry, own.emergency.reason)
+            RolloutSubcommand::Retry(retry) => {
+                (retry.target, RolloutCommand::Retry, retry.emergency.reason)
             }
         };
         let client = connect(&target.common.connection, terminal)?.with_emergency(reason);
@@ -191,11 +193,11 @@ impl RolloutTarget {
 
 /// Chooses the only unfinished rollout, or else the newest. Fails if `command` could mean several.
 fn default_name(all: &[RolloutStatus], command: Option<RolloutCommand>) -> Result<String, Failure> {
-    let mut choices = Vec::from_iter(all.iter().filter(|own| !own.phase.is_finished()));
+    let mut choices = Vec::from_iter(all.iter().filter(|rollout| !rollout.phase.is_finished()));
     if command == Some(RolloutCommand::Retry) && !choices.is_empty() {
         choices = Vec::from_iter(
             all.iter()
-                .filter(|own| own.phase != RolloutPhase::Completed),
+                .filter(|rollout| rollout.phase != RolloutPhase::Completed),
         );
     }
     let chosen = match (&choices[..], command) {
@@ -204,14 +206,14 @@ fn default_name(all: &[RolloutStatus], command: Option<RolloutCommand>) -> Resul
         (several, Some(command)) => {
             let names = several
                 .iter()
-                .map(|own| format!("{} ({})", own.name, own.phase));
+                .map(|rollout| format!("{} ({})", rollout.name, rollout.phase));
             let names = Vec::from_iter(names).join(", ");
             return Err(Failure::Usage(format!(
                 "name the rollout to {command}: {names}"
             )));
         }
     };
-    let name = chosen.map(|own| own.name.clone());
+    let name = chosen.map(|rollout| rollout.name.clone());
     name.ok_or_else(|| Failure::Other(NO_ROLLOUTS.to_owned()))
 }
 

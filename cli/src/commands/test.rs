@@ -96,7 +96,11 @@ impl RunTests {
         let mut untested = gateways.rules();
         let results = tests.into_iter().map(|(file, line, test)| {
             let evaluated = gateways.evaluate(&test.selector(), &test.request.to_request());
-            if let Some(rule) = evaluated.as_ref().ok().and_then(|own| own.rule.as_ref()) {
+            if let Some(rule) = evaluated
+                .as_ref()
+                .ok()
+                .and_then(|evaluation| evaluation.rule.as_ref())
+            {
                 untested.remove(rule);
             }
             let mismatches = check::mismatches(&test.expect, evaluated);

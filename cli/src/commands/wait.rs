@@ -91,7 +91,12 @@ impl WaitArgs {
             timeout: DEFAULT_TIMEOUT,
             change,
         };
-        let keys = Vec::from_iter(rollout.resources.iter().map(|own| own.resource.clone()));
+        let keys = Vec::from_iter(
+            rollout
+                .resources
+                .iter()
+                .map(|staged| staged.resource.clone()),
+        );
         Ok(Some(wait.run(client, revision, keys, terminal).await))
     }
 

@@ -139,7 +139,7 @@ async fn global_policies_are_enforced_when_the_wait_ends_and_without_the_global(
     assert_eq!([east("/open").await, east("/shop").await], ["east", "401"]);
 
     // Nor can a zone's own route, with or without the global control plane.
-    let own = to_app("own").replace(
+    let zone_route = to_app("own").replace(
         "backendRefs: [{name: demo-app, port: 5000}]",
         "filters: [{type: RequestRedirect, requestRedirect: {hostname: example.org}}]",
     );
@@ -148,7 +148,7 @@ async fn global_policies_are_enforced_when_the_wait_ends_and_without_the_global(
         &deployment,
         Some("east"),
         APPLY,
-        &[own, none("own")].join("---\n"),
+        &[zone_route, none("own")].join("---\n"),
     )
     .await;
     assert_eq!(east("/own").await, "401");

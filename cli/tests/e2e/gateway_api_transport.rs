@@ -81,7 +81,7 @@ impl Fixture {
     async fn set_service(&self, name: &str, endpoints: &[&str]) {
         let endpoints: Vec<_> = endpoints
             .iter()
-            .map(|own| format!("{{address: {}, port: {own}}}", self.address))
+            .map(|endpoint_port| format!("{{address: {}, port: {endpoint_port}}}", self.address))
             .collect();
         let port = format!("port: 80, endpoints: [{}]", endpoints.join(", "));
         let spec =

@@ -286,13 +286,13 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
     assert_ne!(get(&deployment, "east", "/shop").await, "404");
     wait_for_status(&global, "each parent has its own condition", |change| {
         let parents = change.status.iter().flat_map(|status| &status.parents);
-        let served = parents.filter_map(|own| find(&own.conditions, SERVED));
+        let served = parents.filter_map(|parent| find(&parent.conditions, SERVED));
         served.map(|condition| condition.holds()).eq([true, false])
     })
     .await;
     wait_for_status(&global, "only one listener is programmed", |change| {
         let listeners = change.status.iter().flat_map(|status| &status.listeners);
-        let programmed = listeners.filter_map(|own| find(&own.conditions, PROGRAMMED));
+        let programmed = listeners.filter_map(|listener| find(&listener.conditions, PROGRAMMED));
         programmed
             .map(|condition| condition.holds())
             .eq([true, false])

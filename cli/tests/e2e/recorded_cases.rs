@@ -21,12 +21,12 @@ const DIFFERENCES: &str = include_str!("../../../docs/reference/differences-from
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, Kuma recordings"]
 async fn answers_match_kuma() {
-    let own = torii_testing::shared().join("cases/targetref");
+    let default_dir = torii_testing::shared().join("cases/targetref");
     let other = std::env::var_os("TORII_TARGETREF_CASES").map(PathBuf::from);
-    let dir = other.unwrap_or_else(|| own.clone());
+    let dir = other.unwrap_or_else(|| default_dir.clone());
     let filter = std::env::var("TORII_TARGETREF_CASE").unwrap_or_default();
     let mut cases = RecordedCase::load_all(&dir);
-    if dir == own {
+    if dir == default_dir {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let derived = package.join("tests/e2e/recorded_cases/derived");
         cases.extend(RecordedCase::load_all(&derived));
@@ -36,13 +36,13 @@ async fn answers_match_kuma() {
 
     let setup = |name: &str| {
         let text = std::fs::read_to_string(dir.join(name));
-        text.or_else(|_| std::fs::read_to_string(own.join(name)))
+        text.or_else(|_| std::fs::read_to_string(default_dir.join(name)))
             .unwrap()
     };
     let deployment = CaseDeployment::start(&setup("_fixture.yaml"), &setup("_proxies.yaml")).await;
     let mut failed = Vec::new();
     for case in &cases {
-        let is_documented = dir != own || DIFFERENCES.contains(&format!("`{}`", case.name));
+        let is_documented = dir != default_dir || DIFFERENCES.contains(&format!("`{}`", case.name));
         let mut errors = Vec::new();
         match deployment.set_up(case).await {
             Err(error) => errors.push(error),

@@ -167,8 +167,9 @@ fn duration_flags(command: &Command) -> Vec<Arg> {
         flag.get_value_names()
             .is_some_and(|names| names[0] == "DURATION")
     };
-    let own = command.get_arguments().filter(is_duration).cloned();
-    own.chain(command.get_subcommands().flat_map(duration_flags))
+    let flags = command.get_arguments().filter(is_duration).cloned();
+    flags
+        .chain(command.get_subcommands().flat_map(duration_flags))
         .collect()
 }
 

@@ -71,12 +71,17 @@ pub(super) fn report(
             .flat_map(AccessPolicy::client_rules)
             .collect();
         for policy in policies.iter() {
-            let own = &policy.policy.target;
-            let moved = rename.target(own);
+            let target = &policy.policy.target;
+            let moved = rename.target(target);
             // A zone's policy applies only there, whichever zone its target names.
-            let reaches = |zone| policy.source.zone.is_none_or(|own| own == zone);
+            let reaches = |zone| {
+                policy
+                    .source
+                    .zone
+                    .is_none_or(|source_zone| source_zone == zone)
+            };
             if moved.is_none() || reaches(old) {
-                for field in policy.uncovered(own, policies, &rules, rename) {
+                for field in policy.uncovered(target, policies, &rules, rename) {
                     add(policy.source, &field, &repeat_denial);
                 }
             }
@@ -178,10 +183,10 @@ impl<'a> AccessPolicy<'a> {
         let covering = || policies.iter().filter(|other| other.covers(self, target));
         let mut fields = Vec::new();
         if self.policy.spec::<MeshTrafficPermission>().is_none() {
-            let own = &self.policy;
+            let denial = &self.policy;
             let has_copy = covering().any(|Self { policy, .. }| {
                 (&policy.rules, &policy.from, &policy.default)
-                    == (&own.rules, &own.from, &own.default)
+                    == (&denial.rules, &denial.from, &denial.default)
             });
             fields.extend((!has_copy).then(|| "spec".to_owned()));
         }
@@ -220,10 +225,11 @@ impl<'a> AccessPolicy<'a> {
 
     /// Returns whether this policy selects every proxy that `other` would with this target.
     fn covers(&self, other: &Self, target: &TargetRef) -> bool {
-        let own = &self.policy.target;
+        let this_target = &self.policy.target;
         let in_zone = self.source.zone.is_none() || self.source.zone == other.source.zone;
         // The name of a Dataplane refers to the namespace of the policy.
-        let names_dataplane = own.kind == TargetKind::Dataplane && !own.name.is_empty();
+        let names_dataplane =
+            this_target.kind == TargetKind::Dataplane && !this_target.name.is_empty();
         let in_namespace = self.policy.identity.namespace() == other.policy.identity.namespace()
             || self.policy.role == PolicyRole::System && !names_dataplane;
         let without_selectors = |target: &TargetRef| TargetRef {
@@ -231,10 +237,10 @@ impl<'a> AccessPolicy<'a> {
             tags: Tags::new(),
             ..target.clone()
         };
-        let selects = *own == TargetRef::default()
-            || is_subset(&own.labels, &target.labels)
-                && is_subset(&own.tags, &target.tags)
-                && without_selectors(own) == without_selectors(target);
+        let selects = *this_target == TargetRef::default()
+            || is_subset(&this_target.labels, &target.labels)
+                && is_subset(&this_target.tags, &target.tags)
+                && without_selectors(this_target) == without_selectors(target);
         in_zone && in_namespace && selects
     }
 }
@@ -245,7 +251,7 @@ impl ClientRule<'_> {
     fn may_allow(&self, client: &Tags, policy: &AccessPolicy<'_>, target: &TargetRef) -> bool {
         let zones = self.owner.source.zone.zip(policy.source.zone);
         !self.denies
-            && zones.is_none_or(|(own, other)| own == other)
+            && zones.is_none_or(|(zone, other)| zone == other)
             && is_compatible(&self.tags, client)
             && is_compatible(&self.owner.policy.target.labels, &target.labels)
             && is_compatible(&self.owner.policy.target.tags, &target.tags)

@@ -31,7 +31,10 @@ fn report_names_each_recorded_difference() {
         let Some(case) = name.strip_suffix(".resources.yaml") else {
             continue;
         };
-        let rows: Vec<_> = ROWS.iter().filter(|(own, _)| *own == case).collect();
+        let rows: Vec<_> = ROWS
+            .iter()
+            .filter(|(row_case, _)| *row_case == case)
+            .collect();
         assert_eq!(
             !rows.is_empty(),
             PAGE.contains(&format!("`{case}`")),

@@ -64,8 +64,8 @@ pub(super) async fn check(deployment: &LocalDeployment) -> Result<(), LocalError
         }
         let status = shop::request(deployment, first, "/").await?.status;
         let list = client.rollouts().await.map_err(|error| error.to_string())?;
-        let mut zones = list.items.iter().take(1).flat_map(|own| &own.zones);
-        match zones.find(|own| own.zone == first).map(|own| own.state) {
+        let mut zones = list.items.iter().take(1).flat_map(|rollout| &rollout.zones);
+        match zones.find(|zone| zone.zone == first).map(|zone| zone.state) {
             Some(RolloutZoneState::RolledBack) if status.is_success() => Ok(Ok(())),
             state => Err(format!("it returns {status} in the state {state:?}")),
         }

@@ -20,12 +20,14 @@ pub(super) async fn read(
     is_global: bool,
 ) -> Result<Vec<String>, ClientError> {
     let kind = key.kind.as_str();
-    let own = statuses(client).await?.into_iter().find(|change| {
+    let matching = statuses(client).await?.into_iter().find(|change| {
         let name = NamespacedName::new(&change.namespace, &change.name).resource_name();
         change.kind == kind && change.global == is_global && name == original_name(kind, &key.name)
     });
     Ok(lines(
-        &own.and_then(|change| change.status).unwrap_or_default(),
+        &matching
+            .and_then(|change| change.status)
+            .unwrap_or_default(),
     ))
 }
 
@@ -53,7 +55,8 @@ pub(super) async fn policies(
     let is_own = |ancestor: &&ParentStatus| {
         let reference = &ancestor.parent_ref;
         if kind == "Gateway" {
-            NamespacedName::parse(&ancestor.gateway).is_some_and(|own| own.resource_name() == name)
+            NamespacedName::parse(&ancestor.gateway)
+                .is_some_and(|gateway| gateway.resource_name() == name)
         } else {
             ancestor.gateway == mesh_gateways(&key.mesh)
                 && reference.kind.as_deref() == Some(kind)

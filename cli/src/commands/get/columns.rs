@@ -152,8 +152,8 @@ fn columns(kind: &str) -> &'static [Column] {
         "RolloutStrategy" => {
             &const {
                 [
-                    column("STAGES", |own| {
-                        items(&own["spec"]["stages"]).count().to_string()
+                    column("STAGES", |strategy| {
+                        items(&strategy["spec"]["stages"]).count().to_string()
                     }),
                     column("REQUIRED FOR", required_for),
                 ]

@@ -71,16 +71,22 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                                 .collect(),
                         )
                     }),
-                    column("SECRET", |own| text(&own["spec"]["secretName"])),
-                    wide_column("DIRECTORY", |own| text(&own["spec"]["directory"])),
+                    column("SECRET", |certificate| {
+                        text(&certificate["spec"]["secretName"])
+                    }),
+                    wide_column("DIRECTORY", |certificate| {
+                        text(&certificate["spec"]["directory"])
+                    }),
                 ]
             }
         }
         "ACMEStatus" => {
             &const {
                 [
-                    column("EXPIRES", |own| text(&own["spec"]["notAfter"])),
-                    column("ERROR", |own| text(&own["spec"]["error"])),
+                    column("EXPIRES", |certificate| {
+                        text(&certificate["spec"]["notAfter"])
+                    }),
+                    column("ERROR", |certificate| text(&certificate["spec"]["error"])),
                 ]
             }
         }
@@ -94,11 +100,17 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
                 ]
             }
         }
-        "IssuerMetadata" => &const { [column("ISSUER", |own| text(&own["spec"]["issuer"]))] },
+        "IssuerMetadata" => {
+            &const {
+                [column("ISSUER", |metadata| {
+                    text(&metadata["spec"]["issuer"])
+                })]
+            }
+        }
         "OpaqueSecret" | "ConfigMapData" => {
             &const {
-                [column("KEYS", |own| {
-                    let entries = own["spec"]["data"].as_object().into_iter().flatten();
+                [column("KEYS", |resource| {
+                    let entries = resource["spec"]["data"].as_object().into_iter().flatten();
                     abbreviate(entries.map(|(key, _)| key.clone()).collect())
                 })]
             }

@@ -215,7 +215,8 @@ impl<'a> Comparison<'a> {
 
     fn runs_kuma(&self, zone: &str) -> bool {
         let mut zones = self.status.zones.iter();
-        self.api.is_some() || !zones.any(|own| own.name == zone && own.kind == ZoneKind::Torii)
+        self.api.is_some()
+            || !zones.any(|status| status.name == zone && status.kind == ZoneKind::Torii)
     }
 
     /// Returns what Kuma gave to a proxy, or `None` in a zone of Torii.

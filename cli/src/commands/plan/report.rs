@@ -38,7 +38,11 @@ impl Report {
         }
         let gateways = effects.gateway_section();
         report.add(&gateways.title, gateways.lines);
-        for gateway in effects.gateways.iter().filter(|own| !own.xds.is_empty()) {
+        for gateway in effects
+            .gateways
+            .iter()
+            .filter(|effect| !effect.xds.is_empty())
+        {
             let (name, zones) = (&gateway.gateway, gateway.zones.join(", "));
             let title = format!("Envoy configuration of {name} in {zones}");
             report.add_diff(&title, &xds_diff(gateway, color)?);
@@ -61,7 +65,7 @@ impl Report {
         let lines = lines.into_iter();
         self.0.push(Section {
             title: single_line(title).into_owned(),
-            lines: lines.map(|own| single_line(&own).into_owned()).collect(),
+            lines: lines.map(|line| single_line(&line).into_owned()).collect(),
             is_diff: false,
         });
     }

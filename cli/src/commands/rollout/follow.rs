@@ -121,7 +121,7 @@ impl Follower<'_> {
         let name = self.rollout.name.clone();
         let lifetime = WATCH_TIMEOUT.min(self.time_left());
         let watch = client.watch_rollouts(|list: RolloutList| {
-            if let Some(next) = list.items.into_iter().find(|own| own.name == name) {
+            if let Some(next) = list.items.into_iter().find(|rollout| rollout.name == name) {
                 self.update(next);
             }
             ready(!self.rollout.phase.is_finished())

@@ -67,7 +67,7 @@ impl Source {
     }
 
     fn is_empty_directory(&self) -> bool {
-        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut own| own.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry)))))
+        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry)))))
     }
 
     /// Checks the resources and their ports, and writes nothing.
@@ -83,7 +83,10 @@ impl Source {
             ports::check(address, port, "failover", "--gateway-address", fix)?;
         }
         let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
-        for wanted in documents.iter().filter_map(|(_, own)| WantedProxy::of(own)) {
+        for wanted in documents
+            .iter()
+            .filter_map(|(_, document)| WantedProxy::of(document))
+        {
             for port in wanted.ports {
                 let fix = match self {
                     Self::Site(site) => site.port_fix(port),
@@ -106,7 +109,7 @@ impl Source {
             // The parent has the event when the path, or a link on the way to it, is replaced.
             let absolute = std::path::absolute(path).unwrap_or_default();
             let steps = absolute.ancestors();
-            let replaceable = steps.filter(|own| *own == absolute || own.is_symlink());
+            let replaceable = steps.filter(|step| *step == absolute || step.is_symlink());
             dirs.extend(replaceable.filter_map(Path::parent).map(Path::to_owned));
             add_directories(path, &mut dirs);
         }
@@ -321,7 +324,7 @@ fn add_directories(path: &Path, dirs: &mut BTreeSet<PathBuf>) {
         let is_new = entry
             .path()
             .canonicalize()
-            .is_ok_and(|own| !dirs.contains(&own));
+            .is_ok_and(|canonical| !dirs.contains(&canonical));
         if is_new && !is_hidden(&entry) {
             add_directories(&entry.path(), dirs);
         }

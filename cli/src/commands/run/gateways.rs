@@ -66,9 +66,9 @@ impl GatewayProxy {
 
     /// Returns the path of one of the proxy's files, relative to the data directory.
     pub(super) fn file(&self, name: &str) -> String {
-        let own = format!("{}_{}", self.mesh, self.name);
-        let own = torii_resource::http_path::encode_segment(&own);
-        format!("{PROXIES_DIR}/{own}/{name}")
+        let gateway = format!("{}_{}", self.mesh, self.name);
+        let directory = torii_resource::http_path::encode_segment(&gateway);
+        format!("{PROXIES_DIR}/{directory}/{name}")
     }
 }
 
@@ -124,8 +124,11 @@ impl WantedProxy {
         }
         let selectors = document["selectors"].as_array();
         let selectors = selectors.filter(|_| document["type"] == MeshGateway::DESCRIPTOR.name)?;
-        let mut selectors = selectors.iter().filter_map(|own| own["match"].as_object());
-        let tags = selectors.find(|tags| tags.get(SERVICE).is_some_and(|own| own != ANY))?;
+        let mut selectors = selectors
+            .iter()
+            .filter_map(|selector| selector["match"].as_object());
+        let tags =
+            selectors.find(|tags| tags.get(SERVICE).is_some_and(|service| service != ANY))?;
         let tags = tags.iter().map(|(key, value)| match text(value) {
             ANY => (key.clone(), "any".to_owned()),
             value => (key.clone(), value.to_owned()),
@@ -156,24 +159,37 @@ fn choose(
     held: &mut PortOwners,
 ) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
     let mut wanted = Vec::from_iter(documents.iter().filter_map(WantedProxy::of));
-    wanted.sort_by_cached_key(|own| {
-        let mut holders = own.ports.iter().filter_map(|port| held.get(port));
-        let wants_other_port = holders.any(|holder| *holder != own.gateway);
-        (wants_other_port, own.created.clone(), own.gateway.clone())
+    wanted.sort_by_cached_key(|proxy| {
+        let mut holders = proxy.ports.iter().filter_map(|port| held.get(port));
+        let wants_other_port = holders.any(|holder| *holder != proxy.gateway);
+        (
+            wants_other_port,
+            proxy.created.clone(),
+            proxy.gateway.clone(),
+        )
     });
     let (mut proxies, mut warnings, mut owners) =
         (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-    for own in &wanted {
-        match own.ports.iter().find_map(|port| owners.get_key_value(port)) {
+    for proxy in &wanted {
+        match proxy
+            .ports
+            .iter()
+            .find_map(|port| owners.get_key_value(port))
+        {
             Some((port, owner)) => {
                 warnings.insert(format!(
                     "{} gets no proxy on this host, because {owner} has its port {port}: add the listener to that gateway, or choose another port",
-                    own.gateway
+                    proxy.gateway
                 ));
             }
             None => {
-                owners.extend(own.ports.iter().map(|port| (*port, own.gateway.clone())));
-                proxies.insert(own.proxy.clone());
+                owners.extend(
+                    proxy
+                        .ports
+                        .iter()
+                        .map(|port| (*port, proxy.gateway.clone())),
+                );
+                proxies.insert(proxy.proxy.clone());
             }
         }
     }
@@ -190,7 +206,7 @@ pub(in crate::commands) async fn replica(
     let gateways = client.list(&Gateway::DESCRIPTOR, None).await?;
     let title = format!("Gateway {gateway}");
     let mut wanted = gateways.iter().filter_map(WantedProxy::of);
-    let wanted = wanted.find(|own| own.gateway == title).ok_or_else(|| {
+    let wanted = wanted.find(|proxy| proxy.gateway == title).ok_or_else(|| {
         Failure::Other(format!(
             "{title} not found: `torii get gateways` lists them"
         ))
@@ -253,9 +269,9 @@ impl<'a> Proxies<'a> {
 
     fn start(&mut self, proxy: GatewayProxy, server: Server) {
         let server = Arc::new(server);
-        let (own, terminal) = (Arc::clone(&server), self.terminal);
+        let (supervised, terminal) = (Arc::clone(&server), self.terminal);
         let task = tokio::spawn(async move {
-            let Err(failure) = keep_running(&own, false, terminal).await;
+            let Err(failure) = keep_running(&supervised, false, terminal).await;
             error::report(&failure, terminal);
         });
         self.running.insert(proxy, RunningProxy { server, task });
@@ -295,9 +311,10 @@ impl<'a> Proxies<'a> {
             }
         }
         let dir = &self.processes.dir;
-        for (proxy, running) in
-            Vec::from_iter(self.running.extract_if(.., |own, _| !wanted.contains(own)))
-        {
+        for (proxy, running) in Vec::from_iter(
+            self.running
+                .extract_if(.., |proxy, _| !wanted.contains(proxy)),
+        ) {
             running.release().stop().await;
             // What remains is only started and stopped once more.
             let _ = fs::remove_dir_all(dir.file(&proxy.file("")));
@@ -342,12 +359,12 @@ impl<'a> Proxies<'a> {
 
     /// Drains and stops all proxies.
     pub(super) async fn stop(&self) {
-        join_all(self.running.values().map(|own| own.release().stop())).await;
+        join_all(self.running.values().map(|proxy| proxy.release().stop())).await;
     }
 
     /// Kills the proxies that have not been stopped.
     pub(super) async fn kill(&self) {
-        join_all(self.running.values().map(|own| own.release().kill9())).await;
+        join_all(self.running.values().map(|proxy| proxy.release().kill9())).await;
     }
 }
 

@@ -74,7 +74,7 @@ impl Processes {
 
     /// Returns the global node, if the host has one.
     pub(super) fn global(&self, host: &Host) -> Option<Server> {
-        let own = match &host.role {
+        let role_flags = match &host.role {
             Role::First(_) => vec![
                 format!("--address={}", self.address),
                 format!("--http={}", self.ports.has_http),
@@ -87,7 +87,7 @@ impl Processes {
             }
             Role::Joined(JoinRole::Zone(_) | JoinRole::Proxy(_)) => return None,
         };
-        let flags = [own, vec![self.path_flag("data-dir", "global")]].concat();
+        let flags = [role_flags, vec![self.path_flag("data-dir", "global")]].concat();
         Some(self.server("the global node", "global", flags))
     }
 
@@ -236,12 +236,13 @@ impl Processes {
     /// Like [`DataDir::remove_if_unused`], and also removes the user's context of the removed node.
     pub(super) fn remove_if_unused(&self, host: &Host) {
         let own_file = self.dir.file("global/context.yaml");
-        let own = load_context(&own_file);
+        let loaded = load_context(&own_file);
         self.dir.remove_if_unused(host);
-        if let Some(own) = own.ok().filter(|_| !own_file.exists()) {
+        if let Some(local_context) = loaded.ok().filter(|_| !own_file.exists()) {
             // The next start replaces a context that remains.
             let _ = ContextFile::update(&self.context, |file| {
-                file.contexts.retain(|_, other| other.ca != own.ca);
+                file.contexts
+                    .retain(|_, other| other.ca != local_context.ca);
                 let contexts = &file.contexts;
                 file.current.take_if(|name| !contexts.contains_key(name));
                 Ok::<_, ContextError>(())
@@ -260,14 +261,17 @@ impl Processes {
             if !own_file.exists() {
                 continue;
             }
-            let (own, url) = (load_context(&own_file)?, Some(self.own_url("https", port)));
+            let (local_context, url) =
+                (load_context(&own_file)?, Some(self.own_url("https", port)));
             for path in [&self.context, &own_file]
                 .into_iter()
-                .filter(|_| own.address != url)
+                .filter(|_| local_context.address != url)
             {
                 ContextFile::update(path, |file| {
                     for other in file.contexts.values_mut() {
-                        if (&other.ca, &other.address) == (&own.ca, &own.address) {
+                        if (&other.ca, &other.address)
+                            == (&local_context.ca, &local_context.address)
+                        {
                             other.address.clone_from(&url);
                         }
                     }

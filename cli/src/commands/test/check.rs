@@ -50,23 +50,31 @@ pub(super) fn mismatches(
         outcome: describe(&outcome),
         found: Vec::new(),
     };
-    let route = rule.as_ref().map(|own| own.resource.to_string());
+    let route = rule.as_ref().map(|matched| matched.resource.to_string());
     check.resource("route", expect.route.as_ref(), route.as_ref());
-    check.equal("rule", expect.rule, rule.map(|own| own.rule));
+    check.equal("rule", expect.rule, rule.map(|matched| matched.rule));
     check.backends(expect, outcome.backends());
     check.equal("status", expect.status, status(&outcome));
-    let location = reply.and_then(|own| own.location.as_ref());
+    let location = reply.and_then(|reply| reply.location.as_ref());
     check.equal("redirect", expect.redirect.as_ref(), location);
-    check.equal("host", expect.host.as_ref(), sent.map(|own| &own.host));
-    check.equal("path", expect.path.as_ref(), sent.map(|own| &own.path));
+    check.equal(
+        "host",
+        expect.host.as_ref(),
+        sent.map(|request| &request.host),
+    );
+    check.equal(
+        "path",
+        expect.path.as_ref(),
+        sent.map(|request| &request.path),
+    );
 
-    let request_headers = sent.map(|own| {
-        let lines = own.headers.iter();
+    let request_headers = sent.map(|request| {
+        let lines = request.headers.iter();
         Vec::from_iter(lines.map(|line| (&*line.name, &*line.value)))
     });
     check.headers("requestHeaders", &expect.request_headers, request_headers);
-    let edits = reply.map(|own| &own.response_edits);
-    let edits = edits.or_else(|| sent.map(|own| &own.response_edits));
+    let edits = reply.map(|reply| &reply.response_edits);
+    let edits = edits.or_else(|| sent.map(|request| &request.response_edits));
     let response_headers = edits.map(|edits| added_headers(edits));
     check.headers(
         "responseHeaders",
@@ -76,16 +84,16 @@ pub(super) fn mismatches(
 
     let denial = policies
         .iter()
-        .find(|own| own.result == PolicyResult::Denies);
-    let denied_by = denial.map(|own| &own.policy);
+        .find(|verdict| verdict.result == PolicyResult::Denies);
+    let denied_by = denial.map(|verdict| &verdict.policy);
     check.resource("deniedBy", expect.denied_by.as_ref(), denied_by);
     let is_closed = matches!(outcome, RequestOutcome::Closed { .. });
     if let Some(expected) = expect.closed.filter(|expected| *expected != is_closed) {
         check.add("closed", expected, None::<bool>);
     }
     // A route can match although an error keeps it from being served.
-    let has_error =
-        outcome.backends().iter().any(is_invalid) || status(&outcome).is_some_and(|own| own >= 500);
+    let has_error = outcome.backends().iter().any(is_invalid)
+        || status(&outcome).is_some_and(|code| code >= 500);
     let expects_error =
         expect.status.is_some() || expect.denied_by.is_some() || !expect.backends.is_empty();
     let is_unserved = matches!(outcome, RequestOutcome::NotServed { .. });
@@ -106,7 +114,7 @@ impl Checker {
         self.found.push(Mismatch {
             field: field.to_owned(),
             expected: expected.to_string(),
-            actual: actual.map_or_else(|| self.outcome.clone(), |own| own.to_string()),
+            actual: actual.map_or_else(|| self.outcome.clone(), |value| value.to_string()),
         });
     }
 
@@ -116,7 +124,7 @@ impl Checker {
         expected: Option<T>,
         actual: Option<T>,
     ) {
-        if let Some(expected) = expected.filter(|own| Some(own) != actual.as_ref()) {
+        if let Some(expected) = expected.filter(|value| Some(value) != actual.as_ref()) {
             self.add(field, expected, actual);
         }
     }
@@ -153,8 +161,10 @@ impl Checker {
     ) {
         for (name, value) in expected {
             let actual = lines.as_ref().map(|lines| {
-                let lines = lines.iter().filter(|own| own.0.eq_ignore_ascii_case(name));
-                match &Vec::from_iter(lines.map(|own| own.1))[..] {
+                let lines = lines
+                    .iter()
+                    .filter(|line| line.0.eq_ignore_ascii_case(name));
+                match &Vec::from_iter(lines.map(|line| line.1))[..] {
                     [] => ABSENT.to_owned(),
                     values => values.join(","),
                 }

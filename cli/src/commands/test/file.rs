@@ -174,7 +174,12 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<(u64, RouteTest)>, Fai
     };
     let entries: Result<Vec<Spanned<IgnoredAny>>, _> =
         serde_saphyr::from_str_with_options(text, options());
-    let lines = Vec::from_iter(entries.iter().flatten().map(|own| own.referenced.line()));
+    let lines = Vec::from_iter(
+        entries
+            .iter()
+            .flatten()
+            .map(|entry| entry.referenced.line()),
+    );
 
     let mut track = serde_path_to_error::Track::new();
     let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options(), |yaml| {
@@ -186,7 +191,10 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<(u64, RouteTest)>, Fai
             serde_path_to_error::Segment::Seq { index } => lines.get(*index).copied(),
             _ => None,
         };
-        let line = error.location().map(|own| own.line()).or_else(line_of_test);
+        let line = error
+            .location()
+            .map(|location| location.line())
+            .or_else(line_of_test);
         if matches!(error, serde_saphyr::Error::MultipleDocuments { .. }) {
             let reason =
                 "the file has several documents; remove each `---`, and pass resources with -f";
@@ -195,7 +203,7 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<(u64, RouteTest)>, Fai
         let reason = error.to_string();
         let reason = reason
             .rsplit_once(" at line ")
-            .map_or(&*reason, |own| own.0);
+            .map_or(&*reason, |parts| parts.0);
         match path.iter().next() {
             Some(_) => invalid(line, &format!("tests{path}"), reason),
             None => invalid(line, "expected a list of tests", reason),
@@ -253,6 +261,6 @@ mod tests {
     #[test]
     fn tests_have_their_lines() {
         let tests = parse(&format!("# Two\n{VALID}{VALID}"), "t.yaml").unwrap();
-        assert_eq!(Vec::from_iter(tests.iter().map(|own| own.0)), [2, 4]);
+        assert_eq!(Vec::from_iter(tests.iter().map(|test| test.0)), [2, 4]);
     }
 }

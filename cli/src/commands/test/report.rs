@@ -42,8 +42,8 @@ impl TestResult {
     }
 
     fn reasons(&self) -> impl Iterator<Item = String> {
-        self.mismatches.iter().map(|own| {
-            let (field, expected, actual) = (&own.field, &own.expected, &own.actual);
+        self.mismatches.iter().map(|mismatch| {
+            let (field, expected, actual) = (&mismatch.field, &mismatch.expected, &mismatch.actual);
             format!("{field}: expected {expected}, got {actual}")
         })
     }

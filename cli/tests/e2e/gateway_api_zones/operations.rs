@@ -147,8 +147,11 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
 
     // A zone's own Secret wins, and only that one can be deleted there.
     let arguments = ["apply", "-f", "-"];
-    let own = second.secret();
-    deployment.torii_in("east", &arguments, &own).await.unwrap();
+    let zone_secret = second.secret();
+    deployment
+        .torii_in("east", &arguments, &zone_secret)
+        .await
+        .unwrap();
     let listed = torii_in_east(deployment, "get tlssecrets").await.unwrap();
     let origins = Vec::from_iter(
         listed

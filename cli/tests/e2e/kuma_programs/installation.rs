@@ -159,9 +159,9 @@ impl KumaInstallation {
                 "echo {{}} > {zone}.kumactl; {kumactl} config control-planes add --name {zone} --address {address}"
             );
             site.runner.run(&add).await;
-            let own = select(&|text| text.contains(&format!("Written in {zone}.")));
-            if !own.is_empty() {
-                site.write(&format!("{zone}-own.yaml"), &own);
+            let zone_documents = select(&|text| text.contains(&format!("Written in {zone}.")));
+            if !zone_documents.is_empty() {
+                site.write(&format!("{zone}-own.yaml"), &zone_documents);
                 let apply = format!("{kumactl} apply -f {zone}-own.yaml");
                 site.runner.run(&apply).await;
             }

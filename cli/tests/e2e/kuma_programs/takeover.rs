@@ -62,7 +62,9 @@ fn answers(zones: &[&str]) -> Answers {
 
 async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
     let [web, orders] = [("east", WEB), ("west", ORDERS)].map(|(zone, inbounds)| {
-        let outbounds = (7200..).zip(OUTBOUNDS).filter(|(_, own)| own.0 == zone);
+        let outbounds = (7200..)
+            .zip(OUTBOUNDS)
+            .filter(|(_, outbound)| outbound.0 == zone);
         let outbounds: Vec<_> = outbounds
             .map(|(port, (_, target, _))| format!("{{port: {port}, {target}}}"))
             .collect();

@@ -60,7 +60,8 @@ impl Fixture {
     async fn run_in(&self, zone: Option<&str>, line: &str, documents: &[Value]) -> Output {
         fs::write(self.dir.path().join("change.yaml"), join(documents)).unwrap();
         let layout = self.deployment.layout();
-        let context = zone.map_or_else(|| layout.global_context(), |own| layout.zone_context(own));
+        let context =
+            zone.map_or_else(|| layout.global_context(), |name| layout.zone_context(name));
         let output = torii(self.dir.path(), &context, line).await;
         assert!(!format!("{output:?}").contains(TOKEN), "{output:?}");
         output
@@ -391,7 +392,7 @@ async fn roles_limit_plans(fixture: &Fixture) {
         .run("apply -f change.yaml", &bindings)
         .await
         .expect(0, &[]);
-    let own = [RouteApi::HTTPRoute.route(&RouteSpec {
+    let tenant_routes = [RouteApi::HTTPRoute.route(&RouteSpec {
         name: "own",
         gateway: "three",
         hostname: HOST,
@@ -400,18 +401,24 @@ async fn roles_limit_plans(fixture: &Fixture) {
     })];
     let others = routes(&["new"]);
     for (user, flags, documents, code, part) in [
-        ("default", "", &own[..], 1, "not allowed to read samples"),
+        (
+            "default",
+            "",
+            &tenant_routes[..],
+            1,
+            "not allowed to read samples",
+        ),
         (
             "default",
             "--no-replay --save-tests t.yaml",
-            &own,
+            &tenant_routes,
             1,
             "not allowed to read samples",
         ),
         (
             "default",
             "--no-replay --xds",
-            &own,
+            &tenant_routes,
             1,
             "not allowed to plan",
         ),
@@ -422,11 +429,11 @@ async fn roles_limit_plans(fixture: &Fixture) {
             0,
             "Requests were not replayed",
         ),
-        ("tenant", "", &own, 1, "--no-replay"),
+        ("tenant", "", &tenant_routes, 1, "--no-replay"),
         (
             "tenant",
             "--no-replay --xds",
-            &own,
+            &tenant_routes,
             1,
             "not allowed to see the Envoy",
         ),
@@ -434,11 +441,17 @@ async fn roles_limit_plans(fixture: &Fixture) {
         (
             "tenant",
             "--no-replay",
-            &own,
+            &tenant_routes,
             3,
             "error: HTTPRoute own.shop",
         ),
-        ("reader", "--no-replay", &own, 1, "not allowed to plan"),
+        (
+            "reader",
+            "--no-replay",
+            &tenant_routes,
+            1,
+            "not allowed to plan",
+        ),
     ] {
         let token = fixture
             .run(&format!("generate user-token --name {user}"), &[])

@@ -46,7 +46,11 @@ pub(crate) async fn wait_for(
 }
 
 pub(crate) fn in_zone<'a>(status: &'a RolloutStatus, zone: &str) -> &'a RolloutZoneStatus {
-    status.zones.iter().find(|own| own.zone == zone).unwrap()
+    status
+        .zones
+        .iter()
+        .find(|entry| entry.zone == zone)
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +89,7 @@ async fn kuma_zone_and_proxy_without_counters_are_named_and_not_counted() {
                 status
                     .zones
                     .iter()
-                    .any(|own| own.zone == zone && own.state == state)
+                    .any(|entry| entry.zone == zone && entry.state == state)
             };
             let is_judged = has("west", RolloutZoneState::Passed)
                 && has("north", RolloutZoneState::InsufficientTraffic);

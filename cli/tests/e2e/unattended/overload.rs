@@ -25,8 +25,8 @@ impl Cgroup {
     fn create() -> Self {
         let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap();
         let (parent, file) = match cgroups.lines().find_map(|line| line.split_once(":memory:")) {
-            Some((_, own)) if Path::new(&format!("/sys/fs/cgroup/memory{own}")).exists() => (
-                format!("/sys/fs/cgroup/memory{own}"),
+            Some((_, cgroup)) if Path::new(&format!("/sys/fs/cgroup/memory{cgroup}")).exists() => (
+                format!("/sys/fs/cgroup/memory{cgroup}"),
                 "memory.limit_in_bytes",
             ),
             Some(_) => ("/sys/fs/cgroup/memory".to_owned(), "memory.limit_in_bytes"),

@@ -28,7 +28,8 @@ async fn rollout_needs_finalized_upgrade_and_reaches_earlier_zone_at_completion(
     options.binary.clone_from(&old);
     let mut local = LocalDeployment::start(options).await.unwrap();
     local.set_binary(&new);
-    let [stable, candidate] = ["stable", "candidate"].map(|own| route_with_header("x-change", own));
+    let [stable, candidate] =
+        ["stable", "candidate"].map(|value| route_with_header("x-change", value));
     local.apply(&stable).await.unwrap();
     for (index, node) in local.globals().iter().enumerate() {
         node.set_binary(&new);

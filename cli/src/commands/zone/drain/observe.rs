@@ -69,7 +69,9 @@ impl TrafficWatch<'_> {
     ) -> Result<(Option<DrainTraffic>, Option<String>), Failure> {
         let name = &self.zone.name;
         let mut problems = self.zone.problems.iter();
-        if let Some(problem) = problems.find(|own| own.code == ProblemCode::TrafficNotCounted) {
+        if let Some(problem) =
+            problems.find(|problem| problem.code == ProblemCode::TrafficNotCounted)
+        {
             let failure = format!(
                 "the traffic of {name} is unknown, because proxy {} does not count its requests. The zone stays drained",
                 problem.proxy
@@ -133,8 +135,8 @@ impl TrafficWatch<'_> {
             let route = rows.first().and_then(|row| row.key.route.as_deref());
             let route = route
                 .map(RouteName::parse)
-                .filter(|own| !own.kind.is_empty());
-            traffic.busiest_route = route.map(|own| format!("{} {}", own.kind, own.name));
+                .filter(|route| !route.kind.is_empty());
+            traffic.busiest_route = route.map(|route| format!("{} {}", route.kind, route.name));
         }
         order.say(&traffic.describe(name))?;
         let failure = match (has_fallen, is_closing) {
@@ -169,38 +171,38 @@ fn rate(report: &TrafficReport, age: usize, steps: usize) -> f64 {
 
 /// Says how many health checks of a drained zone fail, and where its hostnames are healthy.
 pub(super) fn describe_health(zone: &str, table: &[HostnameInZone]) -> String {
-    let own = table.iter().filter(|entry| entry.zone == zone);
-    let own: BTreeSet<&str> = own.map(|entry| &*entry.hostname).collect();
-    if own.is_empty() {
+    let zone_entries = table.iter().filter(|entry| entry.zone == zone);
+    let served: BTreeSet<&str> = zone_entries.map(|entry| &*entry.hostname).collect();
+    if served.is_empty() {
         return format!(
             "{zone} is drained, but no health check fails, because none of its gateways has a GlobalTrafficPolicy"
         );
     }
     let mut by_zone: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for entry in table {
-        if entry.state == HostnameState::Healthy && own.contains(&*entry.hostname) {
+        if entry.state == HostnameState::Healthy && served.contains(&*entry.hostname) {
             by_zone
                 .entry(&entry.zone)
                 .or_default()
                 .insert(&entry.hostname);
         }
     }
-    let complete = by_zone.iter().filter(|(_, healthy)| **healthy == own);
+    let complete = by_zone.iter().filter(|(_, healthy)| **healthy == served);
     let complete = Vec::from_iter(complete.map(|(zone, _)| *zone));
     let healthy: BTreeSet<_> = by_zone.values().flatten().collect();
     let elsewhere = if !complete.is_empty() {
         format!("; all are healthy in {}", complete.join(", "))
     } else if table.iter().all(|entry| entry.zone == zone) {
         String::new()
-    } else if healthy.len() == own.len() {
+    } else if healthy.len() == served.len() {
         "; each is healthy in another zone".to_owned()
     } else {
         format!(
             "; no other zone is healthy for {} of them",
-            own.len() - healthy.len()
+            served.len() - healthy.len()
         )
     };
-    let hostnames = count(own.len() as u64, "hostname");
+    let hostnames = count(served.len() as u64, "hostname");
     format!("health checks of {hostnames} now fail in {zone}{elsewhere}")
 }
 

@@ -35,25 +35,33 @@ async fn installation_grows_under_traffic_and_outlives_its_first_host() {
     else {
         return;
     };
-    let output = hosts.run_guide(GUIDE, |own| own == FIRST_STEP).await;
+    let output = hosts
+        .run_guide(GUIDE, |heading| heading == FIRST_STEP)
+        .await;
     assert!(output.contains("hello"), "{output}");
     assert!(
         output.contains("308 https://shop.example.com/cart"),
         "{output}"
     );
     let restarts = ["## 2. Describe it in files", "## 3. Let other hosts join"];
-    hosts.run_guide(GUIDE, |own| restarts.contains(&own)).await;
+    hosts
+        .run_guide(GUIDE, |heading| restarts.contains(&heading))
+        .await;
 
     let traffic = |address| {
         format!("{GET}; while sleep 0.1; do get {address} /; echo; done > {address}.txt 2>&1 &")
     };
     wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
     hosts.run("workstation", &traffic("10.0.0.11")).await;
-    hosts.run_guide(GUIDE, |own| own == "### A zone").await;
+    hosts
+        .run_guide(GUIDE, |heading| heading == "### A zone")
+        .await;
     wait_for_response(&hosts, "10.2.0.10", "/", "hello 200").await;
     hosts.run("workstation", &traffic("10.2.0.10")).await;
     let others = ["### A proxy", "### Global nodes"];
-    hosts.run_guide(GUIDE, |own| others.contains(&own)).await;
+    hosts
+        .run_guide(GUIDE, |heading| others.contains(&heading))
+        .await;
     wait_for_response(&hosts, "10.1.0.20", "/", "hello 200").await;
     let assert_no_failure = async |address: &str| {
         let counts = format!("grep ' [0-9]*$' {address}.txt | sort -u");
