@@ -196,7 +196,7 @@ impl StatusEvaluator {
     fn record_hostnames(&self, status: Status) {
         let entries = status.hostnames.into_iter();
         let current: BTreeSet<_> = entries
-            .map(|own| (own.hostname, own.zone, own.state))
+            .map(|entry| (entry.hostname, entry.zone, entry.state))
             .collect();
         let mut shared = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         // A gauge cannot be unregistered.

@@ -50,9 +50,9 @@ impl ZoneTrafficReports {
     }
 
     /// Stores a zone's own report, which is the newest even if the clock was set back.
-    pub fn replace(&self, own: ReceivedTraffic) {
+    pub fn replace(&self, traffic: ReceivedTraffic) {
         self.0
-            .send_modify(|zones| drop(zones.insert(own.zone.clone(), Arc::new(own))));
+            .send_modify(|zones| drop(zones.insert(traffic.zone.clone(), Arc::new(traffic))));
     }
 
     /// Removes the reports of the zones that `keep` rejects.

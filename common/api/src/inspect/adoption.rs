@@ -99,8 +99,9 @@ fn count_resources(view: &View, mesh: &str) -> BTreeMap<String, usize> {
     let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
     let counts = kinds.filter_map(|kind| {
         let resources = view.list_in(kind.name, mesh);
-        let own = resources.filter(|resource| resource.label(label::ORIGIN) != Some("zone"));
-        let count = own
+        let from_global =
+            resources.filter(|resource| resource.label(label::ORIGIN) != Some("zone"));
+        let count = from_global
             .filter(|policy| policy.label(label::EFFECT) != Some("shadow"))
             .count();
         (count > 0).then(|| (kind.name.to_owned(), count))

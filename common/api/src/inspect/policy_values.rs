@@ -76,9 +76,10 @@ impl<'a> PolicyValueCollector<'a> {
         for listener in listeners.collect::<BTreeSet<_>>() {
             let part =
                 listener.map_or_else(|| "gateway".to_owned(), |name| format!("listener {name}"));
-            let own = all.filter(|policy| [None, listener].contains(&policy.listener_name()));
-            self.add_inbound(&part, &own);
-            self.add_outbound(&part, &own);
+            let applicable =
+                all.filter(|policy| [None, listener].contains(&policy.listener_name()));
+            self.add_inbound(&part, &applicable);
+            self.add_outbound(&part, &applicable);
         }
         let mut by_route: BTreeMap<_, Vec<Layer<'_>>> = BTreeMap::new();
         for policy in for_routes {
@@ -222,8 +223,8 @@ fn add(values: &mut Vec<PolicyValue>, part: &str, traffic: &str, layers: Vec<Lay
     for (field, value) in fields {
         // Every layer contributes to a list whose name starts with `append`.
         let appended = merged.layers().iter().filter_map(|layer| {
-            let own = layer.item.default.get(&field)?;
-            Some((layer.origin(&field), own))
+            let layer_value = layer.item.default.get(&field)?;
+            Some((layer.origin(&field), layer_value))
         });
         let origins = if field.starts_with("append") {
             appended.collect()

@@ -105,7 +105,7 @@ fn has_host_of_tenant(resource: &Resource, stored: Option<&Resource>, is_tenant:
     let hosts = |resource: &Resource| {
         let spec = serde_json::from_slice(&resource.spec).unwrap_or_default();
         let references = gateway_api::host_references(&spec);
-        Vec::from_iter(references.iter().map(|own| own["name"].clone()))
+        Vec::from_iter(references.iter().map(|reference| reference["name"].clone()))
     };
     match stored {
         _ if !gateway_api::is_kind(resource.key.kind.as_str()) => false,
@@ -194,7 +194,7 @@ pub(crate) fn readers<'a>(view: &'a View, data: &ResourceKey) -> Vec<&'a Arc<Res
         namespace(&policy.key) == namespace(data)
             && references(&policy.key, &policy.spec)
                 .iter()
-                .any(|(_, own)| own == data)
+                .any(|(_, referenced)| referenced == data)
     };
     policies.filter(reads).collect()
 }

@@ -51,18 +51,18 @@ pub(crate) async fn warnings(
         for (mesh, written) in &meshes {
             let stored = context(&view, mesh).map(Arc::as_ref);
             let stored = stored.filter(|stored| !written.contains_key(&stored.key));
-            let own = written
+            let written_context = written
                 .values()
-                .filter(|own| CONTEXT_KINDS.contains(&own.key.kind.as_str()));
-            let context: Vec<&Resource> = stored.chain(own).collect();
+                .filter(|resource| CONTEXT_KINDS.contains(&resource.key.kind.as_str()));
+            let context: Vec<&Resource> = stored.chain(written_context).collect();
             let is_mesh = |resource: &Resource| resource.key.kind.as_str() == Mesh::DESCRIPTOR.name;
             if context
                 .iter()
                 .any(|one| is_mesh(one) && is_received(one, &zones))
             {
-                let checked = written
-                    .values()
-                    .filter(|own| checked_kinds().any(|kind| kind == own.key.kind.as_str()));
+                let checked = written.values().filter(|resource| {
+                    checked_kinds().any(|kind| kind == resource.key.kind.as_str())
+                });
                 let problems = kuma_differences::problems(context.into_iter(), checked);
                 warnings.extend(problems.into_iter().filter_map(|problem| {
                     Some(format!("{}: {}", problem.resource?, problem.reason))

@@ -89,8 +89,8 @@ impl Admission<'_> {
         new.status.name.clone_from(&request.name);
         strategy.clone_into(&mut new.status.strategy);
         new.status.expected.clone_from(&request.expected);
-        new.author.owner = request.owner.map(|own| own.name.as_str().to_owned());
-        new.author.take_over = request.owner.is_some_and(|own| own.take_over);
+        new.author.owner = request.owner.map(|owner| owner.name.as_str().to_owned());
+        new.author.take_over = request.owner.is_some_and(|owner| owner.take_over);
         new.author.on_unprotected = principal.on_unprotected();
         set_author(&mut new, principal);
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
@@ -161,9 +161,9 @@ impl Admission<'_> {
             // The owner prunes only what it still owns.
             let is_owned = |key: &ResourceKey| {
                 view.get(key)
-                    .is_some_and(|own| owner_of(&own.labels) == Some(owner))
+                    .is_some_and(|resource| owner_of(&resource.labels) == Some(owner))
             };
-            intents.retain(|own| matches!(own.op, WriteOp::Put(_)) || is_owned(own.key()));
+            intents.retain(|intent| matches!(intent.op, WriteOp::Put(_)) || is_owned(intent.key()));
         }
         // An old creation time would win over the resources that were created since.
         intents.iter_mut().for_each(|intent| intent.created = None);
@@ -241,16 +241,16 @@ impl Admission<'_> {
     /// Returns the keys of the rollouts that a request with `prune` replaces. It states all that its owner
     /// wants, so a staged resource that it lacks must not be created later.
     fn replaced_keys(self, caller: &Principal, owner: Option<&BatchOwner>) -> Vec<ResourceKey> {
-        let Some(owner) = owner.filter(|own| own.prune) else {
+        let Some(owner) = owner.filter(|owner| owner.prune) else {
             return Vec::new();
         };
-        let replaced = Rollout::unfinished(self.view).filter(|own| {
-            own.author.owner.as_deref() == Some(owner.name.as_str())
-                && self.check_writer(caller, own).is_ok()
+        let replaced = Rollout::unfinished(self.view).filter(|rollout| {
+            rollout.author.owner.as_deref() == Some(owner.name.as_str())
+                && self.check_writer(caller, rollout).is_ok()
         });
         replaced
-            .flat_map(|own| own.status.resources)
-            .map(|own| own.resource)
+            .flat_map(|rollout| rollout.status.resources)
+            .map(|change| change.resource)
             .collect()
     }
 
@@ -297,7 +297,7 @@ impl Admission<'_> {
         budget::enforce(api, principal, view, &whole.changes)?;
         protection::enforce(api, principal, view, &mut whole, Delivery::Staged)?;
         let requested = whole.changes.iter().take(intents.len()).cloned();
-        let results = Vec::from_iter(requested.map(|own| write::dry_run_result(view, own)));
+        let results = Vec::from_iter(requested.map(|change| write::dry_run_result(view, change)));
         let (mut secrets, mut errors) = (Vec::new(), Vec::new());
         for (index, (intent, result)) in intents.iter().zip(&results).enumerate() {
             let reason = match (Staging::of(&result.key), result.outcome) {
@@ -324,10 +324,11 @@ impl Admission<'_> {
         if !errors.is_empty() {
             return Err(BatchError::Intents(errors));
         }
-        let intents = BTreeMap::from_iter(intents.iter().map(|own| (own.key(), &own.op)));
+        let intents = BTreeMap::from_iter(intents.iter().map(|intent| (intent.key(), &intent.op)));
         let after = view.preview(whole, now).map_err(Problem::from)?;
         let changes = after.iter().flat_map(|(_, batch)| &batch.changes);
-        let documents = changes.filter_map(|own| document(own, intents.get(&own.key).copied()));
+        let documents =
+            changes.filter_map(|change| document(change, intents.get(&change.key).copied()));
         Ok(AdmittedChange {
             documents: documents.collect(),
             proposal: write::plan_authorized(api, principal, view, &secrets, owner)?,
@@ -352,8 +353,12 @@ impl Admission<'_> {
                 MAX_BYTES >> 20
             )));
         }
-        let others = Rollout::unfinished(self.view).filter(|own| own.status.name != *name);
-        if others.filter(|own| own.has_same_source(rollout)).count() >= MAX_QUEUED {
+        let others = Rollout::unfinished(self.view).filter(|other| other.status.name != *name);
+        if others
+            .filter(|other| other.has_same_source(rollout))
+            .count()
+            >= MAX_QUEUED
+        {
             return Err(Problem::conflict(format!(
                 "this user already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
             )));
@@ -390,7 +395,7 @@ fn document(change: &ResourceChange, intent: Option<&WriteOp>) -> Option<Documen
 
 /// Returns the author's request again, without the deletes of what is gone.
 fn intents(view: &View, documents: &[Document]) -> Vec<WriteIntent> {
-    let requested = documents.iter().filter(|own| own.is_requested);
+    let requested = documents.iter().filter(|document| document.is_requested);
     let intents = requested.filter_map(|document| {
         let key = document.key.clone();
         let Some(Content { labels, spec, .. }) = document.written.clone() else {
@@ -398,7 +403,7 @@ fn intents(view: &View, documents: &[Document]) -> Vec<WriteIntent> {
         };
         let kind = registry::by_name(key.kind.as_str())?;
         Some(WriteIntent {
-            created: document.candidate.as_ref().map(|own| own.created),
+            created: document.candidate.as_ref().map(|content| content.created),
             ..put_intent(ParsedResource {
                 kind,
                 key,
@@ -413,7 +418,7 @@ fn intents(view: &View, documents: &[Document]) -> Vec<WriteIntent> {
 fn stored_documents(view: &View, rollout: &Rollout) -> Result<Vec<Document>, Problem> {
     let name = &rollout.status.name;
     let documents = RolloutDocuments::get(view, name).map(|stored| stored.0);
-    let is_known = |own: &Document| Staging::of(&own.key).is_some();
+    let is_known = |document: &Document| Staging::of(&document.key).is_some();
     documents
         .filter(|all| all.iter().all(is_known))
         .ok_or_else(|| {

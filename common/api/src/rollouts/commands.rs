@@ -55,7 +55,7 @@ pub(super) async fn command(
         let has_moved = *first_seen.get_or_insert(position) != position;
         let changes = match view
             .get(&Rollout::key(&name))
-            .and_then(|own| Rollout::from_record(own))
+            .and_then(|record| Rollout::from_record(record))
         {
             // The stage has ended meanwhile, and the caller did not mean the next one.
             Some(_) if has_moved && command == RolloutCommand::Promote => Vec::new(),

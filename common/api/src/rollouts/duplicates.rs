@@ -10,13 +10,18 @@ use torii_store::View;
 
 pub(super) fn newest_first(view: &View) -> Vec<Rollout> {
     let mut all = Vec::from_iter(Rollout::list(view));
-    all.sort_by_key(|own| (own.status.phase.is_finished(), Reverse(own.phase_since)));
+    all.sort_by_key(|rollout| {
+        (
+            rollout.status.phase.is_finished(),
+            Reverse(rollout.phase_since),
+        )
+    });
     all
 }
 
 fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
     let all = newest_first.iter().rev();
-    all.flat_map(|own| own.keys().map(move |key| (key, own)))
+    all.flat_map(|rollout| rollout.keys().map(move |key| (key, rollout)))
         .collect()
 }
 

@@ -56,7 +56,7 @@ impl RolloutReader {
     /// # Errors
     /// Returns 404 if it does not exist or is hidden.
     pub(crate) fn get(&mut self, view: &View, name: &str) -> Result<RolloutStatus, Problem> {
-        let found = self.select(view, |own| own == name).items.pop();
+        let found = self.select(view, |listed| listed == name).items.pop();
         found.ok_or_else(|| {
             let detail =
                 format!("rollout {name} not found; `torii rollout list` shows the rollouts");
@@ -78,9 +78,11 @@ impl RolloutReader {
         let records = view
             .list(Rollout::KIND)
             .chain(view.list(RunningRollout::KIND));
-        for record in records.filter(|own| has_name(&own.key.name)) {
+        for record in records.filter(|record| has_name(&record.key.name)) {
             let (name, revision) = (&record.key.name, record.modified.revision);
-            let known = earlier.remove(name).filter(|(own, _)| *own == revision);
+            let known = earlier
+                .remove(name)
+                .filter(|(decoded_at, _)| *decoded_at == revision);
             let entry = known.unwrap_or_else(|| (revision, self.decode(view, record)));
             self.decoded.insert(name.clone(), entry);
         }
@@ -89,7 +91,7 @@ impl RolloutReader {
         let visible = self
             .decoded
             .values()
-            .filter_map(|(revision, own)| Some((*revision, own.as_ref()?)));
+            .filter_map(|(revision, rollout)| Some((*revision, rollout.as_ref()?)));
         let mut items = Vec::from_iter(visible.map(|(revision, rollout)| {
             let mut status = rollout.status.clone();
             if rollout.has_started && !status.phase.is_finished() {
@@ -100,14 +102,14 @@ impl RolloutReader {
             {
                 for behind in rollout.zones_without_rollback(&zones, revision, clock::now()) {
                     status.message += &format!(". Zone {}: {}", behind.zone, behind.message);
-                    status.zones.retain(|own| own.zone != behind.zone);
+                    status.zones.retain(|zone| zone.zone != behind.zone);
                     status.zones.insert(0, behind);
                 }
             }
             if status.from_global {
                 // The global control plane may not know yet.
                 let verdict = ZoneVerdict::current(view, &status);
-                if let Some(verdict) = verdict.filter(|own| own.state.ends_attempt()) {
+                if let Some(verdict) = verdict.filter(|verdict| verdict.state.ends_attempt()) {
                     let mut ended = rollout.clone();
                     ended.advance(&[verdict], false, clock::now());
                     status = ended.status;
@@ -118,7 +120,7 @@ impl RolloutReader {
             }
             status
         }));
-        items.sort_by_key(|own| Reverse(own.created_at));
+        items.sort_by_key(|status| Reverse(status.created_at));
         RolloutList { items }
     }
 
@@ -138,13 +140,13 @@ impl RolloutReader {
 pub(super) fn can_read_all(permissions: &Permissions, documents: &[Document]) -> bool {
     documents.iter().all(|document| {
         let mut versions = document.stable.iter().chain(&document.candidate);
-        versions.all(|own| permissions.can_read(&own.to_resource(&document.key)))
+        versions.all(|content| permissions.can_read(&content.to_resource(&document.key)))
     })
 }
 
 fn documents(view: &View, name: &str) -> Option<Vec<Document>> {
-    let own = RolloutDocuments::get(view, name).map(|stored| stored.0);
-    own.or_else(|| Some(RunningRollout::get(view, name)?.documents))
+    let recorded = RolloutDocuments::get(view, name).map(|stored| stored.0);
+    recorded.or_else(|| Some(RunningRollout::get(view, name)?.documents))
 }
 
 /// Waits until a record of any rollout changes. Returns `None` if the store has stopped.
@@ -153,7 +155,7 @@ pub async fn wait_for_record(watch: &mut Watch) -> Option<()> {
         if batch
             .changes
             .iter()
-            .any(|own| is_record_kind(own.key.kind.as_str()))
+            .any(|change| is_record_kind(change.key.kind.as_str()))
         {
             break;
         }
@@ -203,8 +205,11 @@ pub(super) async fn watch(
             if last.as_ref() != Some(&current) {
                 return Some((current.clone(), (reader, Some(current))));
             }
-            let is_running = |own: &RolloutStatus| {
-                matches!(own.phase, RolloutPhase::Progressing | RolloutPhase::Paused)
+            let is_running = |status: &RolloutStatus| {
+                matches!(
+                    status.phase,
+                    RolloutPhase::Progressing | RolloutPhase::Paused
+                )
             };
             let has_reports = current.items.iter().any(is_running);
             tokio::select! {

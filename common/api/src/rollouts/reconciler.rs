@@ -71,7 +71,7 @@ impl Reconciler for RolloutReconciler {
         for rollout in &mut rollouts {
             rollout.finish_if_obsolete(view, now);
         }
-        let is_queued = |own: &Rollout| own.status.phase == RolloutPhase::Queued;
+        let is_queued = |rollout: &Rollout| rollout.status.phase == RolloutPhase::Queued;
         let has_queue = rollouts.iter().any(is_queued);
         if let Some(running) = Rollout::start_next(&mut rollouts, Rollout::list(view), now) {
             plan.requeue_at = now.checked_add(REPORT_INTERVAL).ok();
@@ -156,16 +156,18 @@ fn refuse(rollout: &mut Rollout, problem: &Problem, now: Timestamp) {
 /// Returns the deletes of the finished rollouts beyond the limits.
 fn expired(view: &View) -> Vec<Change> {
     let mut all = Vec::from_iter(view.list(Rollout::KIND));
-    all.sort_by_key(|own| Reverse((own.modified.revision, own.created.time)));
+    all.sort_by_key(|record| Reverse((record.modified.revision, record.created.time)));
     let finished = all.into_iter().filter_map(|record| {
         let group = Rollout::finished_group(record)?;
         let documents = view.get(&RolloutDocuments::key(&record.key.name));
         let both = Vec::from_iter(documents.into_iter().chain([record]));
-        let bytes = both.iter().map(|own| own.spec.len()).sum::<usize>();
+        let bytes = both.iter().map(|stored| stored.spec.len()).sum::<usize>();
         Some((group, bytes, both))
     });
     let records = beyond_limits(finished).into_iter().flatten();
-    records.map(|own| system_change::remove(own)).collect()
+    records
+        .map(|record| system_change::remove(record))
+        .collect()
 }
 
 /// Chooses the rollouts to delete, from the group and the size in bytes of each. The group with the largest

@@ -42,10 +42,10 @@ impl<'a> Strategies<'a> {
     pub(super) fn new(view: &'a View) -> Self {
         let stored = view
             .list(RolloutStrategy::DESCRIPTOR.name)
-            .filter_map(|own| {
+            .filter_map(|resource| {
                 Some((
-                    own.key.name.as_str(),
-                    RolloutStrategy::decode(&own.spec).ok()?,
+                    resource.key.name.as_str(),
+                    RolloutStrategy::decode(&resource.spec).ok()?,
                 ))
             });
         let shipped = [(DEFAULT_STRATEGY, RolloutStrategy::shipped())];
@@ -75,7 +75,7 @@ impl<'a> Strategies<'a> {
     ) -> Result<&'a str, Problem> {
         let required = documents
             .iter()
-            .map(|own| (&own.key, self.required_for(&own.key)));
+            .map(|document| (&document.key, self.required_for(&document.key)));
         let required = Vec::from_iter(required.filter(|(_, names)| !names.is_empty()));
         let unmet = |name| required.iter().find(|(_, names)| !names.contains(&name));
         let of_first = required
@@ -190,7 +190,7 @@ pub(crate) fn check_plain_write(
         let result = dry_run_result(view, change.clone());
         // Kubernetes has stored the object already, and `torii-kube` must be able to restore a lost store.
         let latest = result.after.as_ref().or(result.before.as_deref());
-        let is_forwarded = latest.is_some_and(|own| own.label(label::CLUSTER).is_some())
+        let is_forwarded = latest.is_some_and(|resource| resource.label(label::CLUSTER).is_some())
             && api.permissions(principal.identity()).is_admin();
         if result.outcome != Outcome::Unchanged && !is_forwarded {
             let refusal = format!(
@@ -224,7 +224,7 @@ pub(super) fn supersede<'a>(
     kept: &str,
     now: Timestamp,
 ) -> Vec<Change> {
-    let others = staging_rollouts(view, keys).filter(|(own, _)| own.status.name != kept);
+    let others = staging_rollouts(view, keys).filter(|(rollout, _)| rollout.status.name != kept);
     let ended = others.map(|(mut rollout, key)| {
         rollout.supersede(&key, now);
         rollout.to_change(view)

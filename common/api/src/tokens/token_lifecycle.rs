@@ -74,7 +74,7 @@ async fn try_revoke(
     let mut records =
         token_records::unexpired_tokens(&view, &request.api.keys.load(), Timestamp::now());
     for token in token_records::rollout_tokens(&view) {
-        if records.iter().all(|own| own.id != token.id) {
+        if records.iter().all(|record| record.id != token.id) {
             records.push(token);
         }
     }
@@ -201,7 +201,7 @@ pub(crate) fn with_revocations(
     }
     list.retain(|id| {
         !LoginId::parse(id).is_some_and(|id| id.is_obsolete(now))
-            || rollout_tokens.iter().any(|own| own.id == *id)
+            || rollout_tokens.iter().any(|record| record.id == *id)
     });
     let secret = Secret {
         data: Some(list.join(",").into_bytes()),

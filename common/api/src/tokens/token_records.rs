@@ -106,8 +106,8 @@ pub fn unexpired_tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<Toke
 /// Returns the token of each rollout that can still complete or be retried. A rollout outlives its author's
 /// token and that token's record, so these must stay revocable.
 pub(crate) fn rollout_tokens(view: &View) -> Vec<TokenRecord> {
-    let rollouts = Rollout::list(view).filter(|own| {
-        own.status.phase != RolloutPhase::Completed && !own.author.token_id.is_empty()
+    let rollouts = Rollout::list(view).filter(|rollout| {
+        rollout.status.phase != RolloutPhase::Completed && !rollout.author.token_id.is_empty()
     });
     let tokens = rollouts.map(|rollout| TokenRecord {
         id: rollout.author.token_id,

@@ -82,8 +82,8 @@ impl ReportFilter {
             return self.shows(key, zone);
         }
         match self.view.get(key) {
-            Some(own) if own.label(label::ORIGIN) == Some(ORIGIN_ZONE) => {
-                self.permissions.can_read(own)
+            Some(resource) if resource.label(label::ORIGIN) == Some(ORIGIN_ZONE) => {
+                self.permissions.can_read(resource)
             }
             _ => self
                 .permissions

@@ -115,9 +115,9 @@ pub(crate) fn check_user(
         return Err(permissions.denied(&action, "requires every rule that is bound to that user"));
     }
     match issuer.expires() {
-        Some(own) if expires > own => {
+        Some(caller_expiry) if expires > caller_expiry => {
             let hint = format!(
-                "only an admin may issue a token that outlasts their own, which expires at {own}: use a shorter `--valid-for`"
+                "only an admin may issue a token that outlasts their own, which expires at {caller_expiry}: use a shorter `--valid-for`"
             );
             Err(permissions.denied(&action, hint))
         }

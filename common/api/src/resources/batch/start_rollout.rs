@@ -67,7 +67,10 @@ pub(crate) async fn start(
         note_staged(&api.store, name);
     }
 
-    for result in results.iter().filter(|own| own.outcome == Outcome::Created) {
+    for result in results
+        .iter()
+        .filter(|result| result.outcome == Outcome::Created)
+    {
         if Staging::of(&result.key) == Some(Staging::Secret) {
             torii_audit::note::change(&result.key, result.outcome);
         }
@@ -75,12 +78,12 @@ pub(crate) async fn start(
     batch.add_outcomes(
         &request,
         &before,
-        results.iter().map(|own| (&own.key, own.outcome)),
+        results.iter().map(|result| (&result.key, result.outcome)),
     );
     batch.add_gateway_warnings(&request, &before, true).await;
     let documents = batch.result_indexes().zip(&results);
     let documents =
-        documents.map(|(index, own)| AppliedDocument::new(index, &own.key, own.outcome));
+        documents.map(|(index, result)| AppliedDocument::new(index, &result.key, result.outcome));
     let resources = AppliedBatch {
         revision,
         documents: documents.collect(),

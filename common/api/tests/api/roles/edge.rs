@@ -51,9 +51,14 @@ async fn route_editor_writes_policies_of_routes_as_a_tenant() {
         User::new(&fixture, "bo", &["team-blog"]),
     );
     let is_labeled = |name| is_tenant(&fixture.stored("BodyLimitPolicy", "", name).unwrap());
-    let own = limit("own.blog", "HTTPRoute");
-    assert!(bo.dry_run(&own).await.text().contains("torii.io/tenant"));
-    let response = bo.apply(&own).await;
+    let blog_limit = limit("own.blog", "HTTPRoute");
+    assert!(
+        bo.dry_run(&blog_limit)
+            .await
+            .text()
+            .contains("torii.io/tenant")
+    );
+    let response = bo.apply(&blog_limit).await;
     assert!(
         response.text().contains("HTTPRoute www.blog is not found"),
         "{}",
@@ -85,11 +90,13 @@ async fn ordering_a_certificate_needs_the_right_to_write_its_secret() {
     let certificate = "{type: ACMECertificate, name: www.blog, spec: {dnsNames: [a.example.com], secretName: tls, acceptTerms: true}}";
     let set = "{type: ListenerSet, name: www.blog, spec: {parentRef: {name: edge}, listeners: [{name: a, port: 443, protocol: HTTPS, hostname: a.example.com, tls: {certificateRefs: [{name: tls}], options: {torii.io/acme: letsencrypt}}}]}}";
     let role = |secrets: &str| {
-        let own =
+        let certificate_rule =
             "{access: [CREATE, UPDATE], types: [ACMECertificate, ListenerSet], namespaces: [blog]}";
         role_for(
             "cy",
-            &format!("[{own}, {{access: [{secrets}], types: [TLSSecret], namespaces: [blog]}}]"),
+            &format!(
+                "[{certificate_rule}, {{access: [{secrets}], types: [TLSSecret], namespaces: [blog]}}]"
+            ),
         )
     };
     for (kind, yaml) in [("ACMECertificate", certificate), ("ListenerSet", set)] {

@@ -238,9 +238,12 @@ async fn status_and_counters_cover_only_readable_routes() {
         user.get("/torii/traffic?level=route").await.json()["rows"].to_string()
     };
     assert!(rows(User::admin(&fixture)).await.contains("a.blog"));
-    let own = rows(User::new(&fixture, "sam", &["team-shop"])).await;
-    assert!(own.contains("b.shop") && !own.contains("a.blog"), "{own}");
-    assert!(!own.contains("d.shop"), "{own}");
+    let shop_rows = rows(User::new(&fixture, "sam", &["team-shop"])).await;
+    assert!(
+        shop_rows.contains("b.shop") && !shop_rows.contains("a.blog"),
+        "{shop_rows}"
+    );
+    assert!(!shop_rows.contains("d.shop"), "{shop_rows}");
 }
 
 #[tokio::test]
@@ -274,21 +277,21 @@ async fn access_check_agrees_with_requests() {
     }
     assert_eq!(blog.get("/torii/access/check?access=fly").await.status, 400);
     assert_eq!(blog.get("/torii/access?groups=team-shop").await.status, 403);
-    let own = blog.get("/torii/access").await.json();
-    assert_eq!(own["unboundGroups"], json!(["golf"]));
+    let blog_access = blog.get("/torii/access").await.json();
+    assert_eq!(blog_access["unboundGroups"], json!(["golf"]));
     let asked = fixture
         .get("/torii/access?user=bo&groups=team-blog,golf")
         .await;
-    assert_eq!(asked.json(), own);
+    assert_eq!(asked.json(), blog_access);
 }
 
 /// The global control plane does not store the routes that are written in a zone.
 #[tokio::test]
 async fn route_with_same_name_does_not_reveal_explanation_of_other_host() {
     let fixture = with_teams().await;
-    let own = http_route("www.blog", "shop.example.com");
+    let blog_route = http_route("www.blog", "shop.example.com");
     User::new(&fixture, "sam", &["team-shop"])
-        .applies(&own)
+        .applies(&blog_route)
         .await;
     let sam = Identity::user("sam".to_owned(), vec!["team-shop".to_owned()]);
     let filter = fixture.api.report_filter(&sam).unwrap();

@@ -127,11 +127,13 @@ async fn mesh_gateway_cannot_replace_that_of_other_hosts() {
             "protocol: HTTP, hostname: blog.example.com",
         ))
         .await;
-    let own = mesh_gateway("shop", "protocol: HTTP, hostname: shop.example.com");
-    pat.applies(&own).await;
-    pat.applies(&own.replace("8080", "8081")).await;
+    let shop_gateway = mesh_gateway("shop", "protocol: HTTP, hostname: shop.example.com");
+    pat.applies(&shop_gateway).await;
+    pat.applies(&shop_gateway.replace("8080", "8081")).await;
     for selector in ["service: edge, kuma.io/zone: east", "service: '*'"] {
-        let reason = pat.is_denied(&own.replace("service: shop", selector)).await;
+        let reason = pat
+            .is_denied(&shop_gateway.replace("service: shop", selector))
+            .await;
         assert!(!reason.contains("blog"), "{reason}");
     }
 }
@@ -181,8 +183,11 @@ async fn write_is_judged_by_stored_and_new_version() {
 async fn batch_or_undo_with_one_forbidden_document_stores_nothing() {
     let fixture = with_teams().await;
     let blog = User::new(&fixture, "bo", &["team-blog"]);
-    let own = http_route("www.blog", "blog.example.com");
-    let mixed = format!("{own}\n---\n{}", http_route("www.shop", "shop.example.com"));
+    let blog_route = http_route("www.blog", "blog.example.com");
+    let mixed = format!(
+        "{blog_route}\n---\n{}",
+        http_route("www.shop", "shop.example.com")
+    );
     blog.is_denied(&mixed).await;
     blog.is_denied(&format!("{mixed}\n---\n{{type: Nope, name: a}}"))
         .await;
