@@ -36,7 +36,10 @@ pub(crate) fn url(name: &str) -> String {
 }
 
 pub(crate) async fn serve(Path(name): Path<String>) -> Response {
-    match ASSETS.into_iter().find(|(own, ..)| *own == name) {
+    match ASSETS
+        .into_iter()
+        .find(|(asset_name, ..)| *asset_name == name)
+    {
         Some((_, media_type, content)) => {
             let cache = (CACHE_CONTROL, "max-age=31536000, immutable");
             ([(CONTENT_TYPE, media_type), cache], content).into_response()

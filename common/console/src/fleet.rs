@@ -77,7 +77,7 @@ pub(crate) fn gateway_zones<'a>(
             });
         }
     }
-    found.sort_by_key(|own| (!is_reporting(status, own.zone), Reverse(own.state.0)));
+    found.sort_by_key(|entry| (!is_reporting(status, entry.zone), Reverse(entry.state.0)));
     found
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         .problems
         .iter()
         .filter(|problem| problem.zone == zone.name);
-    let own = match (
+    let connection_state = match (
         zone.connected,
         problems.map(|problem| problem.severity).max(),
     ) {
@@ -173,19 +173,19 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         (_, None) if zone.kind == ZoneKind::Kuma => (Tone::Neutral, "Connected"),
         (_, None) => (Tone::Good, "Healthy"),
     };
-    with_gateways(own, &zone.proxies)
+    with_gateways(connection_state, &zone.proxies)
 }
 
-/// Returns `own`, or the state of a gateway of the proxies if that is worse. Problems alone do not
+/// Returns `zone_label`, or the state of a gateway of the proxies if that is worse. Problems alone do not
 /// show that, because a user may not be allowed to read them.
 pub(crate) fn with_gateways<'a>(
-    own: StateLabel,
+    zone_label: StateLabel,
     proxies: impl IntoIterator<Item = &'a ReportedProxy>,
 ) -> StateLabel {
     match worst_gateway(proxies).map(state_label) {
-        Some((Tone::Bad, _)) if own.0 < Tone::Bad => (Tone::Bad, "Gateway failing"),
-        Some(worst) if own.0 < worst.0 => worst,
-        _ => own,
+        Some((Tone::Bad, _)) if zone_label.0 < Tone::Bad => (Tone::Bad, "Gateway failing"),
+        Some(worst) if zone_label.0 < worst.0 => worst,
+        _ => zone_label,
     }
 }
 
@@ -261,7 +261,7 @@ pub(crate) mod tests {
         ]);
         status.zones[0].connected = Some(false);
         let zones = gateway_zones(&status, Some(("default", "edge")));
-        let names = Vec::from_iter(zones.iter().map(|own| own.zone.name.as_str()));
+        let names = Vec::from_iter(zones.iter().map(|entry| entry.zone.name.as_str()));
         assert_eq!(names, ["west", "east", "down"]);
         assert!(gateway_zones(&status, Some(("other", "edge"))).is_empty());
     }

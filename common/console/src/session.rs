@@ -75,9 +75,9 @@ impl Table {
         let (now, secret, csrf) = (Instant::now(), random_secret(), random_secret());
         let mut entries = self.lock();
         entries.retain(|_, entry| entry.expires > now);
-        let own = entries.iter().filter(|(_, entry)| entry.user == user);
-        let is_full = own.clone().count() >= MAX_PER_USER;
-        let oldest = own
+        let user_sessions = entries.iter().filter(|(_, entry)| entry.user == user);
+        let is_full = user_sessions.clone().count() >= MAX_PER_USER;
+        let oldest = user_sessions
             .min_by_key(|(_, entry)| entry.expires)
             .map(|(key, _)| *key);
         if let Some(replaced) = oldest

@@ -19,8 +19,8 @@ impl StreamLimit {
         let mut users = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         users.retain(|_, permits| open(permits) > 0);
         let total: usize = users.values().map(open).sum();
-        let own = users.entry(user.to_owned()).or_default();
-        (total < MAX_STREAMS && open(own) < MAX_PER_USER).then(|| Arc::clone(own))
+        let user_streams = users.entry(user.to_owned()).or_default();
+        (total < MAX_STREAMS && open(user_streams) < MAX_PER_USER).then(|| Arc::clone(user_streams))
     }
 }
 

@@ -126,14 +126,18 @@ async fn explain_in_zones(
 ) -> Result<Markup, ConsoleError> {
     let body = request_body(form)?;
     let mut zones = fleet::gateway_zones(status, form.gateway.split_once('/'));
-    zones.retain(|own| form.zone.is_empty() || own.zone.name == form.zone);
+    zones.retain(|gateway_zone| form.zone.is_empty() || gateway_zone.zone.name == form.zone);
     if zones.is_empty() {
         // The API knows why no proxy matches.
         return Ok(render(&explain(user, &body, &form.zone).await?));
     }
     let omitted = zones.len().saturating_sub(fleet::MAX_QUERIED_ZONES);
     zones.truncate(fleet::MAX_QUERIED_ZONES);
-    let queries = Vec::from_iter(zones.iter().map(|own| explain(user, &body, &own.zone.name)));
+    let queries = Vec::from_iter(
+        zones
+            .iter()
+            .map(|gateway_zone| explain(user, &body, &gateway_zone.zone.name)),
+    );
     let results = join_all(queries).await;
     let mut results = Vec::from_iter(zones.iter().zip(results));
     results.sort_by_key(|(_, result)| {
@@ -142,8 +146,8 @@ async fn explain_in_zones(
             .is_ok_and(|explanation| explanation.outcome.is_served())
     });
     Ok(html! {
-        @for (own, result) in &results {
-            div.inline data-zone=(own.zone.name) { h2 { "Gateway in zone " (own.zone.name) } (badge(own.state)) }
+        @for (gateway_zone, result) in &results {
+            div.inline data-zone=(gateway_zone.zone.name) { h2 { "Gateway in zone " (gateway_zone.zone.name) } (badge(gateway_zone.state)) }
             @match result {
                 Ok(explanation) => (render(explanation)),
                 Err(error) => (error.markup()),

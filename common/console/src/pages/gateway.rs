@@ -68,18 +68,19 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let gateway = gateway
         .ok_or_else(|| ConsoleError::not_found(format!("no proxy serves gateway {mesh}/{name}")))?;
     let mut zones = fleet::gateway_zones(&status, Some((mesh.as_str(), name.as_str())));
-    zones.retain(|own| zone.is_empty() || own.zone.name == zone);
+    zones.retain(|gateway_zone| zone.is_empty() || gateway_zone.zone.name == zone);
     if zones.is_empty() {
         return Err(ConsoleError::not_found(format!(
             "{name} has no proxy in zone {zone}"
         )));
     }
     let mut proxies = Vec::new();
-    for own in &zones {
+    for gateway_zone in &zones {
         proxies.extend(
-            own.proxies
+            gateway_zone
+                .proxies
                 .iter()
-                .map(|proxy| (own.zone.name.as_str(), *proxy)),
+                .map(|proxy| (gateway_zone.zone.name.as_str(), *proxy)),
         );
     }
 
@@ -91,7 +92,11 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     };
 
     let (shown, zone_pager) = paged(&request, "zones", fleet::MAX_QUERIED_ZONES, &zones);
-    let queries = Vec::from_iter(shown.iter().map(|own| read_routes(&request, own)));
+    let queries = Vec::from_iter(
+        shown
+            .iter()
+            .map(|gateway_zone| read_routes(&request, gateway_zone)),
+    );
     let results = join_all(queries).await;
     // After the zones have responded, so that all figures are of the same moment.
     let mut totals = read(&[("history", "true")]).await?;
@@ -102,8 +107,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let by_zone = read(&[("byZone", "true")]).await?;
     let marks = super::history::marks(&request, status.revision).await;
     let (mut keys, mut names) = (Vec::new(), BTreeSet::new());
-    for own in results.iter().flatten() {
-        for route in &own.list.routes {
+    for zone_routes in results.iter().flatten() {
+        for route in &zone_routes.list.routes {
             keys.push(routes::resource_key(route));
             names.insert(RouteName::parse(&route.id).name);
         }
@@ -123,7 +128,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let definition = results
         .iter()
         .flatten()
-        .find_map(|own| own.list.gateway.as_ref());
+        .find_map(|zone_routes| zone_routes.list.gateway.as_ref());
     let denial = results
         .iter()
         .filter_map(|result| result.as_ref().err())
@@ -150,9 +155,9 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         }
         @if zones.len() > 1 { (card("Zones", &html! {}, &html! { (zone_table(&gateway, shown, &by_zone)) (zone_pager) })) }
         @if let Some(error) = denial { (error.markup()) }
-        @for (own, result) in shown.iter().zip(&results) {
+        @for (gateway_zone, result) in shown.iter().zip(&results) {
             @if let Some(error) = result.as_ref().err().filter(|error| error.status != StatusCode::FORBIDDEN) {
-                (callout(Tone::Unknown, &format!("The routes of zone {} are unknown", own.zone.name), &html! { p { (error.detail) } }))
+                (callout(Tone::Unknown, &format!("The routes of zone {} are unknown", gateway_zone.zone.name), &html! { p { (error.detail) } }))
             }
         }
         @for group in routes::group_by_routing(results.iter().flatten()) { (route_cards(&request, &group, &route_traffic, &states)) }
@@ -192,11 +197,11 @@ fn zone_table(
         table {
             thead { tr { th { "Zone" } th { "State" } (traffic::headers()) } }
             tbody {
-                @for own in zones {
+                @for gateway_zone in zones {
                     tr {
-                        th scope="row" { a href=(links::gateway(gateway.mesh, &gateway.name, &own.zone.name)) { (own.zone.name) } }
-                        td { (badge(own.state)) }
-                        (traffic::cells(report.rows.iter().find(|row| row.key.zone.as_ref() == Some(&own.zone.name))))
+                        th scope="row" { a href=(links::gateway(gateway.mesh, &gateway.name, &gateway_zone.zone.name)) { (gateway_zone.zone.name) } }
+                        td { (badge(gateway_zone.state)) }
+                        (traffic::cells(report.rows.iter().find(|row| row.key.zone.as_ref() == Some(&gateway_zone.zone.name))))
                     }
                 }
             }
@@ -206,12 +211,12 @@ fn zone_table(
 
 async fn read_routes(
     request: &PageRequest,
-    own: &GatewayZone<'_>,
+    gateway_zone: &GatewayZone<'_>,
 ) -> Result<ZoneRoutes, ConsoleError> {
-    let zone = own.zone.name.as_str();
+    let zone = gateway_zone.zone.name.as_str();
     // Except for canaries, all proxies of a zone route alike. One that is in sync has the best view of
     // the endpoints.
-    let proxy = own
+    let proxy = gateway_zone
         .proxies
         .iter()
         .min_by_key(|proxy| (!proxy.is_serving(), proxy.rollout.is_some(), proxy.state));
@@ -258,7 +263,8 @@ fn route_cards(
     states: &RouteStates<'_>,
 ) -> Markup {
     let list = &zones[0].list;
-    let names = Vec::from_iter(zones.iter().map(|own| own.zone.as_str())).join(", ");
+    let names =
+        Vec::from_iter(zones.iter().map(|zone_routes| zone_routes.zone.as_str())).join(", ");
     let aside = html! {
         @if list.rollout.is_some() { (widgets::version(list.rollout.as_deref())) }
         span.muted { (count(list.total, "route", "routes")) " in " (names) }

@@ -25,8 +25,12 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         .rest
         .get("/torii/rollouts?consistency=stale")
         .await?;
-    list.items
-        .sort_by_key(|own| (own.phase.is_finished(), own.phase == RolloutPhase::Queued));
+    list.items.sort_by_key(|rollout| {
+        (
+            rollout.phase.is_finished(),
+            rollout.phase == RolloutPhase::Queued,
+        )
+    });
     let (shown, pager) = paged(&request, "offset", PAGE_SIZE, &list.items);
     let body = html! {
         section.card {
@@ -39,7 +43,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                         @for rollout in shown {
                             tr {
                                 th scope="row" { a href=(links::rollout(&rollout.name)) { (rollout.name) } }
-                                td { (changed_resources(rollout.resources.iter().map(|own| (own.outcome, own.resource.to_string())))) }
+                                td { (changed_resources(rollout.resources.iter().map(|change| (change.outcome, change.resource.to_string())))) }
                                 td { (badge(phase_label(rollout.phase))) small { "stage " (rollout.stage_number(rollout.stage)) } }
                                 td { (rollout.author) small { (time(rollout.created_at)) } }
                             }
@@ -120,7 +124,7 @@ fn commands(request: &PageRequest, rollout: &RolloutStatus) -> Markup {
         request.access.admin
     } else {
         let mut resources = rollout.resources.iter();
-        resources.all(|own| request.can_write(own.resource.kind.as_str()))
+        resources.all(|change| request.can_write(change.resource.kind.as_str()))
     };
     let is_finished = rollout.phase.is_finished();
     let must_queue = rollout.phase == RolloutPhase::Queued && !request.access.admin;
@@ -223,8 +227,11 @@ fn evidence(
     select: fn(&RolloutZoneStatus) -> &Vec<SignalEvidence>,
 ) -> Markup {
     let zones = rollout.zones.iter();
-    let rows =
-        Vec::from_iter(zones.flat_map(|zone| select(zone).iter().map(move |own| (zone, own))));
+    let rows = Vec::from_iter(zones.flat_map(|zone| {
+        select(zone)
+            .iter()
+            .map(move |comparison| (zone, comparison))
+    }));
     let (shown, pager) = paged(request, &title.to_lowercase(), PAGE_SIZE, &rows);
     let table = html! {
         table.rollout {
@@ -233,15 +240,15 @@ fn evidence(
                 th.number { "Control" small { "other replicas" } } th.number { "Baseline" small { "before" } }
             } }
             tbody {
-                @for (zone, own) in shown {
-                    @let has_alarm = zone.alarms.iter().any(|alarm| (alarm.signal, &alarm.scope) == (own.signal, &own.scope));
+                @for (zone, comparison) in shown {
+                    @let has_alarm = zone.alarms.iter().any(|alarm| (alarm.signal, &alarm.scope) == (comparison.signal, &comparison.scope));
                     tr {
                         th scope="row" { (zone.zone) }
-                        td { code { (own.signal) } small { (own.scope) } }
-                        td.number { (own.requests) " in " (own.window_seconds) " s" }
-                        td.number.failing[has_alarm] { @if own.requests > 0 { (own.candidate) } @else { span.muted { "no requests" } } }
-                        td.number { @if let Some(share) = own.control { (share) } @else { span.muted { "no requests" } } }
-                        td.number { (own.baseline) }
+                        td { code { (comparison.signal) } small { (comparison.scope) } }
+                        td.number { (comparison.requests) " in " (comparison.window_seconds) " s" }
+                        td.number.failing[has_alarm] { @if comparison.requests > 0 { (comparison.candidate) } @else { span.muted { "no requests" } } }
+                        td.number { @if let Some(share) = comparison.control { (share) } @else { span.muted { "no requests" } } }
+                        td.number { (comparison.baseline) }
                     }
                 }
             }

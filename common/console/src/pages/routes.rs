@@ -109,7 +109,7 @@ impl RouteStates<'_> {
             .statuses
             .iter()
             .filter(|status| original_key(&status.resource) == *key)
-            .filter_map(|status| Some(status.zones.iter().find(|own| own.zone == zone)?.state))
+            .filter_map(|status| Some(status.zones.iter().find(|entry| entry.zone == zone)?.state))
             .max();
         // For a route that was written in a zone, the global control plane has only problems under
         // this key.
@@ -130,11 +130,11 @@ impl RouteStates<'_> {
     fn worst(&self, route: &ListedRoute, zones: &[&ZoneRoutes]) -> (StateLabel, String) {
         let key = resource_key(route);
         let mut states: BTreeMap<StateLabel, Vec<&str>> = BTreeMap::new();
-        for own in zones {
+        for zone_routes in zones {
             states
-                .entry(self.in_zone(&key, &own.zone))
+                .entry(self.in_zone(&key, &zone_routes.zone))
                 .or_default()
-                .push(&own.zone);
+                .push(&zone_routes.zone);
         }
         let (state, names) = states.pop_last().unzip();
         (
@@ -185,15 +185,21 @@ fn in_each_zone<'a>(
     zones: &[&'a ZoneRoutes],
     backend: &BackendTrace,
 ) -> Vec<(&'a ZoneRoutes, &'a BackendTrace)> {
-    let all = |own: &'a ZoneRoutes| own.list.routes.iter().flat_map(|route| &route.backends);
+    let all = |zone_routes: &'a ZoneRoutes| {
+        zone_routes
+            .list
+            .routes
+            .iter()
+            .flat_map(|route| &route.backends)
+    };
     let index = all(zones[0]).position(|known| known.cluster == backend.cluster);
     let mut found = Vec::from_iter(
         zones
             .iter()
-            .filter_map(|&own| Some((own, all(own).nth(index?)?))),
+            .filter_map(|&zone_routes| Some((zone_routes, all(zone_routes).nth(index?)?))),
     );
-    found.sort_by_cached_key(|(own, backend)| {
-        let has_errors = traffic::error_note(backend_row(&own.backends, backend)).is_some();
+    found.sort_by_cached_key(|(zone_routes, backend)| {
+        let has_errors = traffic::error_note(backend_row(&zone_routes.backends, backend)).is_some();
         Reverse((is_failing(backend), has_errors))
     });
     found
@@ -202,15 +208,15 @@ fn in_each_zone<'a>(
 /// Returns whether a backend fails in any zone, and a summary of its endpoints in each.
 fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, String) {
     let found = in_each_zone(zones, backend);
-    let parts = found.iter().map(|(own, backend)| {
+    let parts = found.iter().map(|(zone_routes, backend)| {
         if is_failing(backend) {
-            format!("{}: failing", own.zone)
+            format!("{}: failing", zone_routes.zone)
         } else if !backend.zone.is_empty() {
-            format!("{}: fails over to {}", own.zone, backend.zone)
+            format!("{}: fails over to {}", zone_routes.zone, backend.zone)
         } else {
             format!(
                 "{}: {}",
-                own.zone,
+                zone_routes.zone,
                 count(backend.addresses.len(), "endpoint", "endpoints")
             )
         }
@@ -413,9 +419,9 @@ pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
     all.sort_by_key(|rows| !rows.iter().any(|(_, backend)| is_failing(backend)));
     // A service can have a cluster for each listener. Their rows differ only if their health does.
     let mut seen = BTreeSet::new();
-    let rows = all.into_iter().flatten().filter(|(own, backend)| {
+    let rows = all.into_iter().flatten().filter(|(zone_routes, backend)| {
         seen.insert((
-            own.zone.clone(),
+            zone_routes.zone.clone(),
             backend_name(backend),
             endpoints(backend).into_string(),
         ))
@@ -424,12 +430,12 @@ pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
         table.backends {
             thead { tr { th { "Service" } th { "From zone" } th { "Endpoints" } (traffic::headers()) } }
             tbody {
-                @for (own, backend) in rows {
-                    tr data-zone=(own.zone) {
+                @for (zone_routes, backend) in rows {
+                    tr data-zone=(zone_routes.zone) {
                         th scope="row" { (backend_name(backend)) }
-                        td { (own.zone) }
+                        td { (zone_routes.zone) }
                         td { (endpoints(backend)) }
-                        (traffic::cells(backend_row(&own.backends, backend)))
+                        (traffic::cells(backend_row(&zone_routes.backends, backend)))
                     }
                 }
             }

@@ -98,7 +98,7 @@ pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bo
                     }
                     nav aria-label="Sections" {
                         @for (label, url, prefixes, shape) in SECTIONS {
-                            @let is_current = path == url || prefixes.iter().any(|own| path.starts_with(own));
+                            @let is_current = path == url || prefixes.iter().any(|prefix| path.starts_with(prefix));
                             a href=(url) aria-current=[is_current.then_some("page")] { (icon(shape)) (label) }
                         }
                     }
