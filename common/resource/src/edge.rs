@@ -102,7 +102,7 @@ macro_rules! policies {
 
         /// Returns the name of a kind that has targets, or `None` for any other.
         pub fn policy_kind(kind: &str) -> Option<&'static str> {
-            [$(stringify!($kind)),*].into_iter().find(|own| *own == kind)
+            [$(stringify!($kind)),*].into_iter().find(|name| *name == kind)
         }
 
         /// Returns whether a kind restricts requests. Its routes then answer 500 while it cannot be

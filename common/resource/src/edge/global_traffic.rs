@@ -93,7 +93,7 @@ impl ZoneList {
     pub fn contains(&self, zone: &str) -> bool {
         match self {
             Self::Any => true,
-            Self::Named(zones) => zones.iter().any(|own| own == zone),
+            Self::Named(zones) => zones.iter().any(|name| name == zone),
         }
     }
 

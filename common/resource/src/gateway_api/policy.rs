@@ -28,7 +28,10 @@ impl ReferenceGrant {
         sources.any(|source| (&*source.group, &*source.kind, &*source.namespace) == from)
             && self.to.iter().any(|target| {
                 (&*target.group, &*target.kind) == (group, kind)
-                    && target.name.as_deref().is_none_or(|own| own == name)
+                    && target
+                        .name
+                        .as_deref()
+                        .is_none_or(|target_name| target_name == name)
             })
     }
 }

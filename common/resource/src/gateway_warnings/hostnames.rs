@@ -214,12 +214,14 @@ impl HostRoute<'_> {
 
 impl NamedHost<'_> {
     fn has_matches_of(&self, route: &HostRoute<'_>) -> bool {
-        let own = self.matches.get_or_init(|| {
+        let encoded = self.matches.get_or_init(|| {
             self.routes
                 .iter()
                 .flat_map(|route| route.encoded_matches())
                 .collect()
         });
-        route.encoded_matches().all(|other| own.contains(&other))
+        route
+            .encoded_matches()
+            .all(|other| encoded.contains(&other))
     }
 }

@@ -44,7 +44,8 @@ pub(super) fn routes(
     };
     let hosts: BTreeSet<String> = hosts.into_iter().flatten().collect();
     let related = resources.iter().filter(|resource| {
-        exact_hosts(resource).is_none_or(|own| own.iter().any(|host| hosts.contains(host)))
+        exact_hosts(resource)
+            .is_none_or(|route_hosts| route_hosts.iter().any(|host| hosts.contains(host)))
     });
     related.cloned().collect()
 }

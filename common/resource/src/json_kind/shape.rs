@@ -33,16 +33,16 @@ static ANY: Shape = Shape {
 impl Shape {
     /// Reads a schema without references.
     pub(crate) fn new(schema: &Value) -> Self {
-        let own = non_null(schema);
-        let part = |name| own.get(name).map(|schema| Box::new(Self::new(schema)));
+        let inner = non_null(schema);
+        let part = |name| inner.get(name).map(|schema| Box::new(Self::new(schema)));
         let field = |(name, schema): (&String, _)| (name.clone(), Self::new(schema));
         Self {
-            fields: own["properties"]
+            fields: inner["properties"]
                 .as_object()
                 .map(|fields| fields.iter().map(field).collect()),
             values: part("additionalProperties"),
             items: part("items"),
-            is_enum: is_enum(own),
+            is_enum: is_enum(inner),
             default: stored_default(schema).cloned(),
         }
     }
@@ -50,7 +50,7 @@ impl Shape {
     /// Returns the shape of a known field.
     pub(crate) fn field(&self, name: &str) -> Option<&Self> {
         let mut fields = self.fields.iter().flatten();
-        fields.find_map(|(own, shape)| (own == name).then_some(shape))
+        fields.find_map(|(field_name, shape)| (field_name == name).then_some(shape))
     }
 
     /// Returns the shape of the values that are not known fields.

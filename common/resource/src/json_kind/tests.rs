@@ -20,7 +20,7 @@ fn route() -> Value {
 }
 
 /// Returns the JSON pointers of a value and all its parts.
-fn pointers(value: &Value, own: &str) -> Vec<String> {
+fn pointers(value: &Value, pointer: &str) -> Vec<String> {
     let parts: Vec<_> = match value {
         Value::Object(fields) => fields
             .iter()
@@ -34,8 +34,8 @@ fn pointers(value: &Value, own: &str) -> Vec<String> {
     };
     let below = parts
         .into_iter()
-        .flat_map(|(step, part)| pointers(part, &format!("{own}/{step}")));
-    below.chain([own.to_owned()]).collect()
+        .flat_map(|(step, part)| pointers(part, &format!("{pointer}/{step}")));
+    below.chain([pointer.to_owned()]).collect()
 }
 
 fn shape() -> &'static Shape {
@@ -111,7 +111,7 @@ fn reserved_key_is_rejected_in_any_spelling_with_its_path() {
         let key = format!("{start}erde_json::private::Unused");
         let text = format!(r#"{{"rules": [{{"sessionPersistence": {{"{key}": 1}}}}]}}"#);
         let violations = HTTPRoute::decode(text.as_bytes()).unwrap_err();
-        let fields = Vec::from_iter(violations.iter().map(|own| &*own.field));
+        let fields = Vec::from_iter(violations.iter().map(|violation| &*violation.field));
         assert_eq!(fields, ["spec.rules[0].sessionPersistence"], "{text}");
     }
 }

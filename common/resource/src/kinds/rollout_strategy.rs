@@ -122,7 +122,7 @@ impl RolloutStrategy {
     /// Returns the stages up to and including `stage` that serve the candidate in a zone.
     pub fn stages_in(&self, zone: &str, stage: usize) -> impl Iterator<Item = &RolloutStage> {
         let reached = self.stages.iter().take(stage.saturating_add(1));
-        reached.filter(move |own| own.includes(zone))
+        reached.filter(move |reached_stage| reached_stage.includes(zone))
     }
 }
 
@@ -192,7 +192,7 @@ impl TryFrom<IntOrString> for Replicas {
                 .and_then(|percent| percent.parse().ok().map(Self::Percent)),
         };
         parsed
-            .filter(|own| matches!(own, Self::Count(1..) | Self::Percent(1..=100)))
+            .filter(|size| matches!(size, Self::Count(1..) | Self::Percent(1..=100)))
             .ok_or("must be a number from 1 to 65535, a percentage from 1% to 100%, or all")
     }
 }
@@ -207,11 +207,13 @@ impl From<Replicas> for IntOrString {
 }
 
 fn lists(names: &[String], name: &str) -> bool {
-    names.iter().any(|own| own == ANY || own == name)
+    names.iter().any(|listed| listed == ANY || listed == name)
 }
 
 fn seconds(duration: Option<GoDuration>, default: u64) -> u64 {
-    duration.map_or(default, |own| own.to_std().unwrap_or_default().as_secs())
+    duration.map_or(default, |duration| {
+        duration.to_std().unwrap_or_default().as_secs()
+    })
 }
 
 fn describe_seconds(seconds: u64) -> String {
@@ -263,20 +265,24 @@ impl JsonKind for RolloutStrategy {
             let pause = spec.max_blocking_pause;
             check_seconds("maxBlockingPause", pause, 1, DAY_SECONDS, checker);
             checker.positive("minRequests", spec.min_requests);
-            checker.optional("requiredFor", spec.required_for.as_ref(), |own, checker| {
-                let reason = "must list meshes or namespaces";
-                checker.reject_if(*own == RequiredFor::default(), "", reason);
-                check_names("meshes", &own.meshes, checker);
-                check_names("namespaces", &own.namespaces, checker);
-            });
+            checker.optional(
+                "requiredFor",
+                spec.required_for.as_ref(),
+                |required, checker| {
+                    let reason = "must list meshes or namespaces";
+                    checker.reject_if(*required == RequiredFor::default(), "", reason);
+                    check_names("meshes", &required.meshes, checker);
+                    check_names("namespaces", &required.namespaces, checker);
+                },
+            );
         })
     }
 
     fn warnings(spec: &Self) -> Violations {
         check_spec(|checker| {
-            checker.optional("requiredFor", spec.required_for.as_ref(), |own, checker| {
+            checker.optional("requiredFor", spec.required_for.as_ref(), |required, checker| {
                 let reason = "is empty, so Gateway API objects and edge policies need no rollout: they are in no mesh";
-                checker.reject_if(own.namespaces.is_empty(), "namespaces", reason);
+                checker.reject_if(required.namespaces.is_empty(), "namespaces", reason);
             });
         })
     }

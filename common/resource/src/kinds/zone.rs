@@ -43,11 +43,11 @@ impl Kind for Zone {
     fn validate_strict(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
         check_root(|checker| {
             checker.optional("drain", spec.drain.as_ref(), |drain, checker| {
-                if let Mode::Zone(own) = context.mode {
+                if let Mode::Zone(local_zone) = context.mode {
                     let reason = format_args!(
-                        "zone {own} can drain only itself: drain other zones at the global control plane"
+                        "zone {local_zone} can drain only itself: drain other zones at the global control plane"
                     );
-                    checker.reject_if(own != context.name, "", reason);
+                    checker.reject_if(local_zone != context.name, "", reason);
                 }
                 checker.reject_if(
                     drain.reason.len() > MAX_REASON_BYTES || drain.reason.contains(char::is_control),

@@ -39,7 +39,7 @@ impl NamespaceList {
 
     /// Returns whether a proxy in `namespace` may receive the keys.
     pub fn allows(&self, namespace: Option<&str>) -> bool {
-        namespace.is_none_or(|own| self.entries().any(|entry| entry == own || entry == ALL))
+        namespace.is_none_or(|name| self.entries().any(|entry| entry == name || entry == ALL))
     }
 
     /// Validates the label on a resource of this kind.

@@ -28,7 +28,7 @@ fn item(target: &str) -> String {
 
 #[test]
 fn role_follows_namespace_and_spec() {
-    let (own, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
+    let (service, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
     let foreign = item("kind: MeshService, name: b, namespace: c");
     let by_tag = |tag| {
         format!(
@@ -44,7 +44,7 @@ fn role_follows_namespace_and_spec() {
         (by_tag("b_bank_any"), "consumer"),
         // The generated name of the MeshService `shop` in the namespace `svc`.
         (by_tag("default_shop_svc_east_msvc_80"), "consumer"),
-        (format!("{{to: [{own}]}}"), PRODUCER),
+        (format!("{{to: [{service}]}}"), PRODUCER),
         (format!("{{to: [{mesh}, {foreign}]}}"), "consumer"),
         (format!("{{from: [{mesh}]}}"), "workload-owner"),
     ] {
@@ -63,28 +63,33 @@ fn role_follows_namespace_and_spec() {
         policy.labels.insert(label::POLICY_ROLE, PRODUCER);
         assert_eq!(is_producer_policy(&policy), role == PRODUCER, "{spec}");
     }
-    let system = admitted("MeshTimeout", "kuma-system", &format!("{{to: [{own}]}}")).unwrap();
+    let system = admitted(
+        "MeshTimeout",
+        "kuma-system",
+        &format!("{{to: [{service}]}}"),
+    )
+    .unwrap();
     assert_eq!(system.label(label::POLICY_ROLE), Some("system"));
     assert_eq!(system.name_in_zone(), "a");
 }
 
 #[test]
 fn object_without_role_is_rejected_in_application_namespace() {
-    let (own, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
+    let (service, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
     for (kind, spec, reason) in [
         (
             "MeshTimeout",
-            format!("{{to: [{own}, {mesh}]}}"),
+            format!("{{to: [{service}, {mesh}]}}"),
             "mix producer and consumer",
         ),
         (
             "MeshTimeout",
-            format!("{{to: [{own}], from: [{mesh}]}}"),
+            format!("{{to: [{service}], from: [{mesh}]}}"),
             "mix 'to' and 'from'",
         ),
         (
             "MeshTimeout",
-            format!("{{to: [{own}], rules: [{{default: {{idleTimeout: 1s}}}}]}}"),
+            format!("{{to: [{service}], rules: [{{default: {{idleTimeout: 1s}}}}]}}"),
             "split the policy",
         ),
         (

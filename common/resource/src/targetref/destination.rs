@@ -39,7 +39,7 @@ impl ResourceIdentity {
         let zones = self.zone().zip(policy.zone());
         self.namespace().is_some()
             && self.namespace() == policy.namespace()
-            && zones.is_none_or(|(own, other)| own == other)
+            && zones.is_none_or(|(zone, other)| zone == other)
     }
 
     /// Returns whether the name or labels of `target`, a reference in `policy`, select this
@@ -60,7 +60,7 @@ impl ResourceIdentity {
             "" => self.namespace().is_none() || self.namespace() == policy.namespace(),
             namespace => self.namespace() == Some(namespace),
         };
-        let in_zone = |own| own == policy.zone().unwrap_or(zone);
+        let in_zone = |service_zone| service_zone == policy.zone().unwrap_or(zone);
         self.name == target.name && in_namespace && self.zone().is_none_or(in_zone)
     }
 }
@@ -99,9 +99,8 @@ impl Destination<'_> {
     pub(super) fn is_owned_by(&self, policy: &ResourceIdentity) -> bool {
         match *self {
             Self::Any => false,
-            Self::Tagged { service, .. } => {
-                service_namespace(service).is_some_and(|own| Some(own) == policy.namespace())
-            }
+            Self::Tagged { service, .. } => service_namespace(service)
+                .is_some_and(|namespace| Some(namespace) == policy.namespace()),
             Self::Resource { identity, .. } => identity.is_owned_by(policy),
         }
     }

@@ -101,7 +101,7 @@ pub(crate) fn check_producer_backend(
             && target
                 .labels
                 .get(label::NAMESPACE)
-                .is_some_and(|own| own == namespace)
+                .is_some_and(|labeled| labeled == namespace)
     };
     let reason = format_args!(
         "this route applies to clients in all namespaces, so its backends must be in namespace {namespace}: name one of its MeshServices with a port, or write the route in the control plane's namespace"

@@ -112,7 +112,9 @@ impl TargetRefPolicy {
     }
 
     fn is_in_zone(&self, zone: &str) -> bool {
-        self.identity.zone().is_none_or(|own| own == zone)
+        self.identity
+            .zone()
+            .is_none_or(|policy_zone| policy_zone == zone)
     }
 
     /// Returns whether the policy selects `attachment`. A policy that targets a MeshHTTPRoute

@@ -99,7 +99,7 @@ impl PolicyTable {
         name: &'a str,
     ) -> impl Iterator<Item = &'a Arc<TargetRefPolicy>> {
         let routes = self.http_routes.range((name.to_owned(), String::new())..);
-        routes.map_while(move |((own, _), route)| (own == name).then_some(route))
+        routes.map_while(move |((route_name, _), route)| (route_name == name).then_some(route))
     }
 
     /// Returns whether `policy` selects `attachment`. A policy that targets a MeshHTTPRoute selects
