@@ -211,7 +211,7 @@ fn runs_with_routes(breaks_smallest: bool, has_outage: bool) -> Result<Vec<Stage
 }
 
 fn share(stages: &[Stage], counts: impl Fn(&Stage) -> bool) -> f64 {
-    stages.iter().filter(|own| counts(own)).count() as f64 / stages.len() as f64
+    stages.iter().filter(|stage| counts(stage)).count() as f64 / stages.len() as f64
 }
 
 fn median(stages: &[Stage], time: impl Fn(&Stage) -> usize) -> usize {
@@ -225,16 +225,16 @@ fn main() -> Result<()> {
     let many = runs_with_routes(false, false)?;
     let figures = serde_json::json!({
         "runs": RUNS,
-        "rollback_s": median(&all, |own| own.first_rollback),
-        "verdict_s": median(&all, |own| own.failed),
-        "caught_5_percent": share(&five, |own| own.first_rollback <= 10),
-        "caught_1_percent": share(&one, |own| own.first_rollback <= 45),
-        "stopped_100_percent": share(&all, |own| !own.has_passed),
-        "stopped_5_percent": share(&five, |own| !own.has_passed),
-        "stopped_1_percent": share(&one, |own| !own.has_passed),
-        "healthy_stopped": share(&healthy, |own| !own.has_passed),
-        "healthy_rolled_back": share(&healthy, |own| own.first_rollback < END),
-        "outage_blamed": share(&runs(0.0, true)?, |own| !own.has_passed),
+        "rollback_s": median(&all, |stage| stage.first_rollback),
+        "verdict_s": median(&all, |stage| stage.failed),
+        "caught_5_percent": share(&five, |stage| stage.first_rollback <= 10),
+        "caught_1_percent": share(&one, |stage| stage.first_rollback <= 45),
+        "stopped_100_percent": share(&all, |stage| !stage.has_passed),
+        "stopped_5_percent": share(&five, |stage| !stage.has_passed),
+        "stopped_1_percent": share(&one, |stage| !stage.has_passed),
+        "healthy_stopped": share(&healthy, |stage| !stage.has_passed),
+        "healthy_rolled_back": share(&healthy, |stage| stage.first_rollback < END),
+        "outage_blamed": share(&runs(0.0, true)?, |stage| !stage.has_passed),
         "healthy_stopped_100_routes": share(&many, |stage| !stage.has_passed),
         "healthy_rolled_back_100_routes": share(&many, |stage| stage.first_rollback < END),
         "outage_blamed_100_routes": share(&runs_with_routes(false, true)?, |stage| !stage.has_passed),

@@ -152,10 +152,10 @@ pub(crate) fn candidate_changes(
         op: document
             .candidate
             .clone()
-            .map_or(Op::Delete, |own| Op::Put {
-                labels: own.labels,
-                spec: own.spec,
-                created: Some(own.created),
+            .map_or(Op::Delete, |content| Op::Put {
+                labels: content.labels,
+                spec: content.spec,
+                created: Some(content.created),
             }),
     });
     changes.collect()

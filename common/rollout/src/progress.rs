@@ -56,27 +56,30 @@ impl Rollout {
         stored: impl IntoIterator<Item = Self>,
         now: Timestamp,
     ) -> Option<&mut Self> {
-        let is_ready =
-            |own: &Self| !own.status.phase.is_finished() && (own.has_started || !own.is_held);
-        let is_idle = !rollouts.iter().any(|own| is_ready(own) && own.has_started);
+        let is_ready = |rollout: &Self| {
+            !rollout.status.phase.is_finished() && (rollout.has_started || !rollout.is_held)
+        };
+        let is_idle = !rollouts
+            .iter()
+            .any(|rollout| is_ready(rollout) && rollout.has_started);
         let stored = LazyCell::new(|| Vec::from_iter(stored));
         let last_run = |rollout: &Self| {
-            let of_source = stored.iter().filter(|own| own.has_same_source(rollout));
+            let of_source = stored.iter().filter(|other| other.has_same_source(rollout));
             of_source
-                .map(|own| own.stage_since)
+                .map(|other| other.stage_since)
                 .max()
                 .unwrap_or_default()
         };
-        let order = |own: &&mut Self| {
-            let turn = is_idle.then(|| last_run(own));
+        let order = |rollout: &&mut Self| {
+            let turn = is_idle.then(|| last_run(rollout));
             (
-                !own.has_started,
-                !own.is_promoted,
+                !rollout.has_started,
+                !rollout.is_promoted,
                 turn,
-                own.status.created_at,
+                rollout.status.created_at,
             )
         };
-        let ready = rollouts.iter_mut().filter(|own| is_ready(own));
+        let ready = rollouts.iter_mut().filter(|rollout| is_ready(rollout));
         let next = ready.min_by_key(order)?;
         if !next.has_started {
             (next.has_started, next.is_promoted, next.stage_since) = (true, false, now);
@@ -90,7 +93,7 @@ impl Rollout {
         let unix_ms = |time: Timestamp| u64::try_from(time.as_millisecond()).unwrap_or_default();
         let statuses = zones.iter().map(|zone| {
             let mut reports = zone.rollouts.iter().flatten();
-            if let Some(report) = reports.find(|own| own.is_about(&self.status)) {
+            if let Some(report) = reports.find(|report| report.is_about(&self.status)) {
                 // A zone cannot speak for another.
                 return RolloutZoneStatus {
                     zone: zone.name.clone(),
@@ -143,10 +146,10 @@ impl Rollout {
             self.status
                 .zones
                 .iter()
-                .any(|own| own.zone == zone.zone && own.state.ends_attempt())
+                .any(|recorded| recorded.zone == zone.zone && recorded.state.ends_attempt())
         };
         statuses
-            .filter(|own| self.has_reached(own) && !has_ended(own))
+            .filter(|zone| self.has_reached(zone) && !has_ended(zone))
             .collect()
     }
 
@@ -207,10 +210,10 @@ impl Rollout {
         &'a self,
         zones: &'a [RolloutZoneStatus],
     ) -> impl Iterator<Item = &'a RolloutZoneStatus> {
-        zones.iter().filter(|own| {
-            let is_skipped = self.skipped_zones.contains(&own.zone)
-                && matches!(own.state, State::Unknown | State::Waiting);
-            self.is_in_stage(own) || self.has_reached(own) && !is_skipped
+        zones.iter().filter(|zone| {
+            let is_skipped = self.skipped_zones.contains(&zone.zone)
+                && matches!(zone.state, State::Unknown | State::Waiting);
+            self.is_in_stage(zone) || self.has_reached(zone) && !is_skipped
         })
     }
 
@@ -250,8 +253,8 @@ impl Rollout {
             Some(format!("zone {} {cause}", zone.zone))
         });
         let mut named = stage.zones.iter().filter(|name| *name != "*");
-        let missing = named.find(|name| zones.iter().all(|own| own.zone != **name));
-        let states = || zones.iter().filter(|own| self.is_in_stage(own));
+        let missing = named.find(|name| zones.iter().all(|zone| zone.zone != **name));
+        let states = || zones.iter().filter(|zone| self.is_in_stage(zone));
         let is_last = self.status.stage + 1 == self.strategy.stages.len();
         let is_idle = |zone: &RolloutZoneStatus| {
             matches!(
@@ -261,10 +264,10 @@ impl Rollout {
         };
         // The change may affect only zones that no stage includes.
         let has_no_evidence = states().all(is_idle)
-            && states().any(|own| own.state == State::Unsupported)
+            && states().any(|zone| zone.state == State::Unsupported)
             || is_last
                 && self.awaited(zones).all(is_idle)
-                && zones.iter().any(|own| own.state != State::Unaffected);
+                && zones.iter().any(|zone| zone.state != State::Unaffected);
         if of_zone.is_some() {
             of_zone
         } else if stage.pause {
@@ -366,7 +369,7 @@ impl Rollout {
         let (name, phase) = (&self.status.name, self.status.phase);
         match command {
             Abort | Pause | Retry if phase == Phase::Completed => {
-                let revision = self.status.revision.map(|own| own.to_string());
+                let revision = self.status.revision.map(|revision| revision.to_string());
                 let revision = revision.as_deref().unwrap_or("REVISION");
                 return Err(CommandRefused(format!(
                     "rollout {name} has completed, and its change is stored. To revert it, run `torii undo {revision}`"

@@ -64,7 +64,8 @@ pub trait Record: Serialize + DeserializeOwned {
 
     /// Reads the records of all rollouts.
     fn list(view: &View) -> impl Iterator<Item = Self> {
-        view.list(Self::KIND).filter_map(|own| Self::decode(own))
+        view.list(Self::KIND)
+            .filter_map(|record| Self::decode(record))
     }
 
     /// Encodes the record.
@@ -82,7 +83,9 @@ pub trait Record: Serialize + DeserializeOwned {
     /// Returns the change that stores the record, unless it is written after `view`.
     fn put(&self, view: &View, name: &str) -> Change {
         let resource = self.to_resource(name);
-        let stored = view.get(&resource.key).map(|own| own.modified.revision);
+        let stored = view
+            .get(&resource.key)
+            .map(|record| record.modified.revision);
         Change {
             key: resource.key,
             expect: stored.map_or(KeyPrecondition::Absent, KeyPrecondition::Modified),
@@ -159,7 +162,8 @@ impl ResourceDigests {
 }
 
 fn stored_digest(view: &View, key: &ResourceKey) -> Option<String> {
-    view.get(key).map(|own| Content::from(&**own).digest())
+    view.get(key)
+        .map(|resource| Content::from(&**resource).digest())
 }
 
 impl Record for Rollout {
@@ -206,8 +210,8 @@ impl Rollout {
     /// Reads the rollouts that are not finished.
     pub fn unfinished(view: &View) -> impl Iterator<Item = Self> {
         let all = view.list(Self::KIND);
-        all.filter(|own| Self::finished_group(own).is_none())
-            .filter_map(|own| Self::decode(own))
+        all.filter(|record| Self::finished_group(record).is_none())
+            .filter_map(|record| Self::decode(record))
     }
 
     /// Returns the change that stores the rollout, unless it is written after `view`.
@@ -222,7 +226,11 @@ impl Rollout {
             outcome: document.outcome(),
         });
         self.status.resources = resources.collect();
-        self.digests = Vec::from_iter(documents.iter().map(|own| ResourceDigests::new(view, own)));
+        self.digests = Vec::from_iter(
+            documents
+                .iter()
+                .map(|document| ResourceDigests::new(view, document)),
+        );
         self.epoch = view.epoch();
     }
 
@@ -233,13 +241,15 @@ impl Rollout {
 
     /// Returns the keys of the resources that it changes.
     pub fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
-        self.status.resources.iter().map(|own| &own.resource)
+        self.status.resources.iter().map(|change| &change.resource)
     }
 
     /// Returns whether it makes the same change that `document` makes to `view`.
     pub fn has_change(&self, view: &View, document: &Document) -> bool {
         let mut all = self.keys().zip(&self.digests);
-        all.any(|(key, own)| *key == document.key && *own == ResourceDigests::new(view, document))
+        all.any(|(key, digests)| {
+            *key == document.key && *digests == ResourceDigests::new(view, document)
+        })
     }
 
     /// Returns its resources whose stable version `view` no longer has.
@@ -313,7 +323,7 @@ impl RunningRollout {
     pub fn own(view: &View) -> Option<Self> {
         let mut rollout = Rollout::decode(
             view.list(Rollout::KIND)
-                .find(|own| Rollout::is_running(own))?,
+                .find(|record| Rollout::is_running(record))?,
         )?;
         if rollout.finish_if_obsolete(view, rollout.phase_since) {
             return None;

@@ -168,8 +168,8 @@ impl HealthGate {
         let is_baked = status.bake_seconds > 0 && status.baked_seconds == status.bake_seconds;
         for (scope, requests) in self.stage.requests.iter().take(MAX_EVIDENCE) {
             let history = self.scopes.get(scope);
-            let baseline = history.map_or(0.0, |own| {
-                own.canary(Signal::Failed, 0..MAX_WINDOW).baseline()
+            let baseline = history.map_or(0.0, |history| {
+                history.canary(Signal::Failed, 0..MAX_WINDOW).baseline()
             });
             let windows = self.stage.baked_seconds.max(MAX_WINDOW) as f64 / MAX_WINDOW as f64;
             let total = *requests as f64 / windows;

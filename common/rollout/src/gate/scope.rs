@@ -82,10 +82,10 @@ impl Baseline {
         let periods = seconds.chunks(seconds.len().div_ceil(BASELINE_PERIODS).max(1));
         let sums = periods
             .clone()
-            .map(|period| sum(period.iter().flatten().map(|own| &own.counts)));
+            .map(|period| sum(period.iter().flatten().map(|proxy| &proxy.counts)));
         let sums = Vec::from_iter(sums);
         let latencies = sums.iter().filter_map(LatencyPercentiles::of);
-        let slow_bucket = median(latencies.map(|own| own.p95_ms).collect()).map(|p95_ms| {
+        let slow_bucket = median(latencies.map(|latency| latency.p95_ms).collect()).map(|p95_ms| {
             let slow_us = MIN_SLOW_US.max(2_000.0 * p95_ms);
             DURATION_BOUNDS_US.partition_point(|bound| (*bound as f64) < slow_us) + 1
         });
@@ -97,10 +97,10 @@ impl Baseline {
         baseline.shares = baseline.typical_shares(&sums)?;
         let mut by_proxy = BTreeMap::<_, Vec<Counts>>::new();
         for (index, period) in periods.clone().enumerate() {
-            for own in period.iter().flatten() {
-                let sums = by_proxy.entry(&own.proxy);
+            for proxy in period.iter().flatten() {
+                let sums = by_proxy.entry(&proxy.proxy);
                 let sums = sums.or_insert_with(|| vec![Counts::default(); periods.len()]);
-                add_counts(&mut sums[index], &own.counts);
+                add_counts(&mut sums[index], &proxy.counts);
             }
         }
         let requests = |counts: &Counts| OutcomeCounts::from(counts).requests();
@@ -122,13 +122,13 @@ impl Baseline {
 
     /// Returns the share of each signal without bursts, or `None` if no period has a request.
     fn typical_shares(&self, periods: &[Counts]) -> Option<Shares> {
-        let ratios = periods.iter().map(|own| self.ratios(own, None));
-        let ratios = Vec::from_iter(ratios.filter(|own| own[0].total > 0.0));
-        let total: f64 = ratios.iter().map(|own| own[0].total).sum();
+        let ratios = periods.iter().map(|period| self.ratios(period, None));
+        let ratios = Vec::from_iter(ratios.filter(|period| period[0].total > 0.0));
+        let total: f64 = ratios.iter().map(|period| period[0].total).sum();
         let mut shares = Shares::default();
         for (signal, share) in shares.iter_mut().enumerate() {
-            *share = median(ratios.iter().map(|own| own[signal].share()).collect())?;
-            let count: f64 = ratios.iter().map(|own| own[signal].count).sum();
+            *share = median(ratios.iter().map(|period| period[signal].share()).collect())?;
+            let count: f64 = ratios.iter().map(|period| period[signal].count).sum();
             if *share == 0.0 && count < MIN_BURST {
                 *share = count / total;
             }
@@ -238,19 +238,23 @@ impl ScopeHistory {
     pub(super) fn push(&mut self, proxies: &[ProxyCounts], is_complete: bool) {
         let mut second = self.seconds.front().cloned().unwrap_or_default();
         second.counts = Counts::default();
-        for own in proxies {
-            let totals = if own.is_canary {
-                add_counts(&mut second.counts, &own.counts);
+        for proxy in proxies {
+            let totals = if proxy.is_canary {
+                add_counts(&mut second.counts, &proxy.counts);
                 &mut second.canary
             } else {
                 &mut second.control
             };
-            let expected = self.baseline.rates.get(&own.proxy).filter(|_| is_complete);
-            let ratios = self.baseline.ratios(&own.counts, expected.copied());
+            let expected = self
+                .baseline
+                .rates
+                .get(&proxy.proxy)
+                .filter(|_| is_complete);
+            let ratios = self.baseline.ratios(&proxy.counts, expected.copied());
             let shares = self
                 .baseline
                 .own_shares
-                .get(&own.proxy)
+                .get(&proxy.proxy)
                 .unwrap_or(&self.baseline.shares);
             for ((total, ratio), share) in totals.iter_mut().zip(ratios).zip(shares) {
                 total.normal += ratio.total * share;

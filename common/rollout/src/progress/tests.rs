@@ -107,7 +107,7 @@ fn failure_wins_over_promote_and_pause() {
             step(rollout, [State::Passed, State::Failed]).0,
             Phase::Failed
         );
-        let results = [Promote, Pause, Abort, Retry].map(|own| command(rollout, own));
+        let results = [Promote, Pause, Abort, Retry].map(|action| command(rollout, action));
         assert_eq!(results, [false, true, true, true]);
         assert_eq!(rollout.status.phase, Phase::Failed);
     }
@@ -238,7 +238,7 @@ fn zone_that_missed_rollback_is_named() {
     });
     let named = rollout.zones_without_rollback(&zones, Revision(7), at(1));
     assert_eq!(
-        Vec::from_iter(named.into_iter().map(|own| own.zone)),
+        Vec::from_iter(named.into_iter().map(|status| status.zone)),
         ["east"]
     );
 }
