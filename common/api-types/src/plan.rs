@@ -88,8 +88,12 @@ impl PlanEffects {
     pub fn merge(&mut self, other: Self) {
         add_new(&mut self.zones, other.zones);
         for effect in other.gateways {
-            match self.gateways.iter_mut().find(|own| own.is_like(&effect)) {
-                Some(own) => add_new(&mut own.zones, effect.zones),
+            match self
+                .gateways
+                .iter_mut()
+                .find(|existing| existing.is_like(&effect))
+            {
+                Some(existing) => add_new(&mut existing.zones, effect.zones),
                 None => self.gateways.push(effect),
             }
         }
@@ -204,7 +208,7 @@ impl Replay {
         let mut groups = BTreeMap::<_, ReplayGroup>::new();
         for group in self.groups.drain(..).chain(other.groups) {
             match groups.get_mut(&group.change) {
-                Some(own) => own.merge(group),
+                Some(existing) => existing.merge(group),
                 None => drop(groups.insert(group.change.clone(), group)),
             }
         }
@@ -253,11 +257,11 @@ impl ReplayGroup {
 
 /// Returns the parts with which both start, followed by `*`.
 fn shared_start<'a>(
-    own: impl Iterator<Item = &'a str>,
+    parts: impl Iterator<Item = &'a str>,
     other: impl Iterator<Item = &'a str>,
 ) -> Vec<&'a str> {
-    let shared = own.zip(other).take_while(|(own, other)| own == other);
-    shared.map(|(own, _)| own).chain(["*"]).collect()
+    let shared = parts.zip(other).take_while(|(part, other)| part == other);
+    shared.map(|(part, _)| part).chain(["*"]).collect()
 }
 
 /// How the answer to a request changes.

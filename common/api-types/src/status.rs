@@ -275,7 +275,8 @@ impl ReportedZone {
     #[must_use]
     pub fn with_rollouts(mut self, rollouts: Option<Vec<RolloutZoneStatus>>) -> Self {
         let canaries = rollouts.iter().flatten();
-        let canaries = canaries.flat_map(|own| own.canaries.iter().map(|id| (id, &own.rollout)));
+        let canaries =
+            canaries.flat_map(|report| report.canaries.iter().map(|id| (id, &report.rollout)));
         let canaries = BTreeMap::from_iter(canaries);
         for proxy in &mut self.proxies {
             proxy.rollout = canaries.get(&proxy.id).map(ToString::to_string);

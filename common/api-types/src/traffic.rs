@@ -179,8 +179,8 @@ impl OutcomeCounts {
     /// Returns the number of all requests.
     pub fn requests(&self) -> u64 {
         let responses = [self.success, self.redirect, self.client_error];
-        let own = [self.no_route, self.denied, self.rate_limited, self.rejected];
-        let all = responses.into_iter().chain(own);
+        let local_replies = [self.no_route, self.denied, self.rate_limited, self.rejected];
+        let all = responses.into_iter().chain(local_replies);
         let all = all.chain([self.errors(), self.canceled]);
         all.fold(0, u64::saturating_add)
     }

@@ -44,7 +44,8 @@ impl<T: ?Sized + Eq + Hash> Interner<T> {
         }
         let value = value.into();
         if self.values.len() > 2 * self.used {
-            self.values.retain(|own| Arc::strong_count(own) > 1);
+            self.values
+                .retain(|interned| Arc::strong_count(interned) > 1);
             self.used = self.values.len();
             self.values.shrink_to(2 * self.used);
         }

@@ -86,12 +86,12 @@ pub(crate) fn own_objects<'a>(
     kinds: &[&str],
 ) -> Vec<(SourceMeta, &'a Resource)> {
     let all = kinds.iter().flat_map(|kind| view.list(kind));
-    let own = all.filter(|resource| is_own(mode, resource));
-    let mut own: Vec<_> = own
+    let resources = all.filter(|resource| is_own(mode, resource));
+    let mut objects: Vec<_> = resources
         .map(|resource| (SourceMeta::of(resource), &**resource))
         .collect();
-    own.sort_by_cached_key(|(meta, resource)| (meta.created, resource.created.revision));
-    own
+    objects.sort_by_cached_key(|(meta, resource)| (meta.created, resource.created.revision));
+    objects
 }
 
 /// Returns the change that writes an object, or `None` if it is stored already.

@@ -69,7 +69,7 @@ async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_k
     let mut retained: BTreeSet<_> = store
         .view()
         .list(METADATA)
-        .map(|own| own.key.clone())
+        .map(|metadata| metadata.key.clone())
         .collect();
     let retention_end = Instant::now() + STARTUP_RETENTION;
     loop {
@@ -81,10 +81,10 @@ async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_k
         let staged = candidates.flat_map(|(candidate, _)| jobs(&candidate));
         let jobs = BTreeMap::from_iter(staged.chain(jobs(&view)));
         retained.retain(|key| !jobs.contains_key(key));
-        let unused = view
-            .list(METADATA)
-            .filter(|own| !jobs.contains_key(&own.key) && !retained.contains(&own.key));
-        let unused: Vec<_> = unused.map(|own| own.key.clone()).collect();
+        let unused = view.list(METADATA).filter(|metadata| {
+            !jobs.contains_key(&metadata.key) && !retained.contains(&metadata.key)
+        });
+        let unused: Vec<_> = unused.map(|metadata| metadata.key.clone()).collect();
         drop(view);
         workers.sync(jobs, |job| {
             keep_current(
@@ -97,7 +97,7 @@ async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_k
         });
         let deleted = context.update(ACTOR, |view| {
             let stored = unused.iter().filter_map(|key| view.get(key));
-            (stored.map(|own| remove(own)).collect(), ())
+            (stored.map(|metadata| remove(metadata)).collect(), ())
         });
         let has_failed = deleted.await.is_err();
         tokio::select! {

@@ -30,11 +30,12 @@ pub(crate) fn publish(
             served(status)
         } else {
             let scope = scope.on_gateways(vec![parent.gateway.clone()]);
-            let own = Evaluation::new(evidence, &scope, Some(&parent.parent_ref)).into_status();
+            let parent_status =
+                Evaluation::new(evidence, &scope, Some(&parent.parent_ref)).into_status();
             // Only the whole object has the time limit.
             let is_overdue =
-                (own.state, status.state) == (ServedState::Pending, ServedState::Unknown);
-            served(if is_overdue { status } else { &own })
+                (parent_status.state, status.state) == (ServedState::Pending, ServedState::Unknown);
+            served(if is_overdue { status } else { &parent_status })
         };
         // Argo CD reads a condition of this type to decide whether a route is healthy.
         let programmed = ApiCondition {

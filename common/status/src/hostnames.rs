@@ -20,33 +20,36 @@ pub fn hostname_table(zones: &[ReportedZone], role: ControlPlaneRole) -> Vec<Hos
             let doubt = if !is_current {
                 Some("the zone is not connected")
             } else if !proxies
-                .any(|own| has_configuration(own) && gateway.proxies.contains(&own.id))
+                .any(|proxy| has_configuration(proxy) && gateway.proxies.contains(&proxy.id))
             {
                 Some("no proxy of the gateway is known to serve its configuration")
             } else {
                 None
             };
             for reported in &gateway.hostnames {
-                let own = match doubt {
+                let health = match doubt {
                     Some(reason) => unknown(reported, zone, reason),
                     None => reported.clone(),
                 };
                 match table.entry((&reported.hostname, &zone.name)) {
-                    Entry::Vacant(entry) => drop(entry.insert(own)),
-                    Entry::Occupied(mut entry) if entry.get().state < own.state => {
-                        entry.insert(own);
+                    Entry::Vacant(entry) => drop(entry.insert(health)),
+                    Entry::Occupied(mut entry) if entry.get().state < health.state => {
+                        entry.insert(health);
                     }
                     Entry::Occupied(_) => {}
                 }
             }
         }
     }
-    let known: BTreeMap<_, _> = table.iter().map(|((name, _), own)| (*name, own)).collect();
+    let known: BTreeMap<_, _> = table
+        .iter()
+        .map(|((name, _), health)| (*name, health))
+        .collect();
     let silent = zones.iter().filter(|zone| zone.hostnames.is_none());
     let guessed = silent.flat_map(|zone| {
         let reason = why_not_drainable(zone).unwrap_or("the zone has not reported its hostnames");
         let all = known.iter();
-        all.map(move |(name, own)| ((*name, &*zone.name), unknown(own, zone, reason)))
+        all.map(move |(name, health)| ((*name, &*zone.name), unknown(health, zone, reason)))
     });
     let guessed: Vec<_> = guessed.collect();
     table.extend(guessed);
@@ -138,14 +141,17 @@ pub fn hostnames_only_in<'a>(
 ) -> Vec<&'a str> {
     // The table has only the worst listener, and a balancer may probe another one.
     let reported = zone.hostnames.iter().flatten();
-    let own = reported
+    let healthy = reported
         .flat_map(|gateway| &gateway.hostnames)
         .filter(|entry| entry.state == HostnameState::Healthy);
     let possible = table.iter().filter(|entry| {
         entry.failover_zones.contains(&zone.name)
             || entry.zone == zone.name && entry.state == HostnameState::Unknown
     });
-    let mut lost: BTreeSet<&str> = own.chain(possible).map(|entry| &*entry.hostname).collect();
+    let mut lost: BTreeSet<&str> = healthy
+        .chain(possible)
+        .map(|entry| &*entry.hostname)
+        .collect();
     for entry in table {
         if entry.state == HostnameState::Healthy && entry.zone != zone.name && remain(&entry.zone) {
             lost.remove(&*entry.hostname);

@@ -211,8 +211,9 @@ impl StatusTracker {
 
     /// Returns the state of the gateway that `proxy` serves, in its zone.
     fn gateway_state(&self, zone: &str, proxy: &ReportedProxy) -> Option<ServedState> {
-        let in_zone =
-            |status: &ResourceStatus| Some(status.zones.iter().find(|own| own.zone == zone)?.state);
+        let in_zone = |status: &ResourceStatus| {
+            Some(status.zones.iter().find(|entry| entry.zone == zone)?.state)
+        };
         let api_name = api_gateway(proxy).and_then(|name| NamespacedName::parse(name));
         let key = match &api_name {
             Some(name) => ResourceKey::new("Gateway", "", &name.resource_name()),

@@ -123,8 +123,8 @@ impl ReportedObjects {
                 },
                 global: true,
             };
-            let status = decoded.entry(source).or_insert_with_key(|(_, own)| {
-                serde_json::from_slice(shared.unwrap_or(own))
+            let status = decoded.entry(source).or_insert_with_key(|(_, encoded)| {
+                serde_json::from_slice(shared.unwrap_or(encoded))
                     .ok()
                     .map(Arc::new)
             });

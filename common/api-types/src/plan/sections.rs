@@ -78,9 +78,12 @@ impl PlanEffects {
             }
             None => sections.push(section("Requests were not replayed", [])),
         }
-        let unknown = self.unknown.iter().map(|own| match &*own.proxy {
-            "" => format!("zone {}: {}", own.zone, own.reason),
-            proxy => format!("requests to {proxy} in zone {}: {}", own.zone, own.reason),
+        let unknown = self.unknown.iter().map(|entry| match &*entry.proxy {
+            "" => format!("zone {}: {}", entry.zone, entry.reason),
+            proxy => format!(
+                "requests to {proxy} in zone {}: {}",
+                entry.zone, entry.reason
+            ),
         });
         if !self.unknown.is_empty() {
             sections.push(section("Unknown", unknown));
@@ -164,8 +167,11 @@ fn replay_title(replay: &Replay) -> String {
 }
 
 fn describe_replay(replay: &Replay) -> Vec<String> {
-    let request = |own: &ReplayGroup| format!("{} {}{}", own.method, own.host, own.path);
-    let widths = replay.groups.iter().map(|own| request(own).chars().count());
+    let request = |group: &ReplayGroup| format!("{} {}{}", group.method, group.host, group.path);
+    let widths = replay
+        .groups
+        .iter()
+        .map(|group| request(group).chars().count());
     let width = widths.max().unwrap_or(0).min(60);
     let groups = replay.groups.iter().map(|group| {
         let (share, change) = (percent(group.requests, replay.requests), &group.change);
@@ -183,7 +189,7 @@ fn describe_replay(replay: &Replay) -> Vec<String> {
         format!("{share:>6}  {request:width$}  {parts}  ({zones})")
     });
     let mut lines = Vec::from_iter(groups);
-    let listed = replay.groups.iter().map(|own| own.requests);
+    let listed = replay.groups.iter().map(|group| group.requests);
     let omitted = listed.fold(replay.changed, u64::saturating_sub);
     if omitted > 0 {
         let share = percent(omitted, replay.requests);

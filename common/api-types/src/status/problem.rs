@@ -185,9 +185,9 @@ impl ReportedProblem {
 
     /// Returns whether `key` is the resource that has the problem.
     pub fn is_about(&self, key: &ResourceKey) -> bool {
-        self.resource.as_ref().is_some_and(|own| {
-            (&own.kind, &own.mesh) == (&key.kind, &key.mesh)
-                && own.name == original_name(key.kind.as_str(), &key.name)
+        self.resource.as_ref().is_some_and(|resource| {
+            (&resource.kind, &resource.mesh) == (&key.kind, &key.mesh)
+                && resource.name == original_name(key.kind.as_str(), &key.name)
         })
     }
 

@@ -21,8 +21,8 @@ const CLIENT_SKEW: RangeInclusive<i64> = -1..=1;
 /// Returns the Torii version of a zone, which appends it to the Kuma version that it is compatible
 /// with. Other versions are returned unchanged.
 pub fn product_version(version: &str) -> &str {
-    let own = version.split_once(".torii-");
-    own.map_or(version, |(_, own)| own)
+    let parts = version.split_once(".torii-");
+    parts.map_or(version, |(_, product)| product)
 }
 
 impl Status {
@@ -111,11 +111,11 @@ fn unsupported(
     peer_version: &str,
     allowed: RangeInclusive<i64>,
 ) -> Option<String> {
-    let (own, other) = (parse(version)?, parse(peer_version)?);
-    if own.0 == other.0 && allowed.contains(&(i64::from(own.1) - i64::from(other.1))) {
+    let (release, other) = (parse(version)?, parse(peer_version)?);
+    if release.0 == other.0 && allowed.contains(&(i64::from(release.1) - i64::from(other.1))) {
         return None;
     }
-    let fix = if own < other {
+    let fix = if release < other {
         format!("too old for {peer} ({peer_version}); upgrade it")
     } else {
         format!("too new for {peer} ({peer_version}); roll it back, or upgrade {peer}")

@@ -210,13 +210,13 @@ impl Grant {
     /// Returns the kinds for which this grant allows `verb` wherever `other` does. It may miss some.
     pub(super) fn covered_kinds(&self, verb: AccessVerb, other: &Self) -> KindSet {
         let includes = |list: fn(&AccessScope) -> &[String], covers: fn(&str, &str) -> bool| {
-            self.scopes().into_iter().map(list).all(|own| {
-                own.is_empty()
+            self.scopes().into_iter().map(list).all(|granted| {
+                granted.is_empty()
                     || other.scopes().into_iter().map(list).any(|others| {
                         !others.is_empty()
                             && others
                                 .iter()
-                                .all(|value| is_within(own, Some(value), covers))
+                                .all(|value| is_within(granted, Some(value), covers))
                     })
             })
         };

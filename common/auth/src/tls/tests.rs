@@ -300,7 +300,7 @@ fn csr_is_signed_with_names_chosen_by_ca() {
 #[tokio::test]
 async fn provided_certificate_is_served_only_for_names_that_own_lacks() {
     const PUBLIC: &str = "torii.example.com";
-    let (own, company, next) = (ca("own"), ca("company"), ca("next"));
+    let (internal, company, next) = (ca("own"), ca("company"), ca("next"));
     let trusting = |ca: &Ca| client_config(&[ca.certificate().clone()], None, ALPN_ANY).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let (cert_file, key_file) = (dir.path().join("crt"), dir.path().join("key"));
@@ -312,11 +312,11 @@ async fn provided_certificate_is_served_only_for_names_that_own_lacks() {
     std::fs::write(&cert_file, first.certificate_pem).unwrap();
     std::fs::write(&key_file, first.key_pem).unwrap();
     let files = CertificateFiles::load(&cert_file, &key_file).unwrap();
-    let server = server_config(issue_identity(&own, "node"), ClientAuth::None).unwrap();
+    let server = server_config(issue_identity(&internal, "node"), ClientAuth::None).unwrap();
     let server = files.add_to(&server);
     let connect = |ca, name| handshake(Arc::clone(&server), trusting(ca), name);
     for name in NAMES {
-        assert_eq!(connect(&own, name).await, Ok(0), "{name}");
+        assert_eq!(connect(&internal, name).await, Ok(0), "{name}");
     }
     assert!(!files.reload().unwrap());
 

@@ -389,13 +389,13 @@ mod tests {
 
     #[test]
     fn only_own_secret_is_replaced() {
-        let own = certificate("a.shop", &[], &json!({}));
+        let requested = certificate("a.shop", &[], &json!({}));
         let secret = |labels| object("TLSSecret", "tls.shop", labels, &json!({}));
         assert_eq!(
-            outcomes([own.clone(), secret(&[(REQUEST_LABEL, "old")])]),
+            outcomes([requested.clone(), secret(&[(REQUEST_LABEL, "old")])]),
             ["ok"]
         );
-        assert!(outcomes([own, secret(&[])])[0].contains("was not written by"));
+        assert!(outcomes([requested, secret(&[])])[0].contains("was not written by"));
 
         let mut copy = object(
             "Secret",

@@ -69,9 +69,10 @@ impl EdgeGateways {
         let Some(served) = &proxy.gateway else {
             return false;
         };
-        let own = api_gateway(proxy).map_or_else(|| mesh_gateways(proxy.mesh()), Clone::clone);
+        let proxy_gateway =
+            api_gateway(proxy).map_or_else(|| mesh_gateways(proxy.mesh()), Clone::clone);
         self.known.iter().any(|(gateway, only)| {
-            *gateway == own
+            *gateway == proxy_gateway
                 && only
                     .as_ref()
                     .is_none_or(|only| name::is_stored_name(&served.name, only))

@@ -45,7 +45,7 @@ fn hostname_is_healthy_only_with_current_report_and_serving_proxy() {
     ];
     let table = hostname_table(&zones, ControlPlaneRole::Global);
     assert_eq!(
-        Vec::from_iter(table.iter().map(|own| (&*own.zone, own.state))),
+        Vec::from_iter(table.iter().map(|entry| (&*entry.zone, entry.state))),
         [
             ("a", Healthy),
             ("b", Unknown),

@@ -110,11 +110,11 @@ fn choose_successor(
     reach: &BTreeMap<u64, BTreeSet<u64>>,
 ) -> Option<u64> {
     let can_write = |id: &u64| disks.get(id).is_some_and(DiskState::can_write);
-    let own = reach.get(&leader)?;
+    let leader_reach = reach.get(&leader)?;
     let is_better = |reached: &BTreeSet<u64>| {
         // A leader serves no reads until a quorum has stored its first entry.
         let can_commit = reached.iter().filter(|id| can_write(id)).count() >= quorum;
-        let reaches_more = reached.len() > own.len() && reached.is_superset(own);
+        let reaches_more = reached.len() > leader_reach.len() && reached.is_superset(leader_reach);
         can_commit && (reaches_more || !can_write(&leader))
     };
     let candidates = reach

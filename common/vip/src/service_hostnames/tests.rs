@@ -85,13 +85,13 @@ fn failing_generator_does_not_affect_others() {
 
 #[test]
 fn copies_of_service_share_its_lease() {
-    let own = service("shop", &[(label::ZONE, "east")], 1);
+    let original = service("shop", &[(label::ZONE, "east")], 1);
     let copy = service(
         "shop-hash",
         &[(label::ZONE, "east"), (label::DISPLAY_NAME, "shop")],
         1,
     );
-    assert_eq!(service_lease_name(&own), service_lease_name(&copy));
+    assert_eq!(service_lease_name(&original), service_lease_name(&copy));
     let west = service("shop", &[(label::ZONE, "west")], 1);
-    assert_ne!(service_lease_name(&own), service_lease_name(&west));
+    assert_ne!(service_lease_name(&original), service_lease_name(&west));
 }

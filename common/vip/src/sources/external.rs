@@ -92,10 +92,10 @@ impl ExternalSource {
             }
         };
         let declared = ClaimOrder::Declared(self.created);
-        let own = validation::service_hostname(&self.service);
+        let hostname = validation::service_hostname(&self.service);
         let mut claims = vec![
-            claim(&own, self.port, declared),
-            claim(&own, HTTP_PORT, declared),
+            claim(&hostname, self.port, declared),
+            claim(&hostname, HTTP_PORT, declared),
         ];
         // An IP address needs no DNS record.
         if let Some(host) = self.host.as_ref().filter(|_| self.ip().is_none()) {

@@ -184,14 +184,14 @@ fn legacy_zone_name_prefix_round_trips() {
 
 #[test]
 fn only_producer_policies_are_forwarded_to_other_zones() {
-    let own = r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"MeshService","name":"shop"}}]}"#;
+    let to_service = r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"MeshService","name":"shop"}}]}"#;
     let mesh_wide = r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"}}]}"#;
     for (role, spec, variant, forwarded) in [
-        ("producer", own, Variant::Torii, true),
-        ("producer", own, Variant::Hashed, true),
-        ("producer", own, Variant::HashedTargeted, false),
+        ("producer", to_service, Variant::Torii, true),
+        ("producer", to_service, Variant::Hashed, true),
+        ("producer", to_service, Variant::HashedTargeted, false),
         ("producer", mesh_wide, Variant::Torii, false),
-        ("system", own, Variant::Torii, false),
+        ("system", to_service, Variant::Torii, false),
     ] {
         let labels = [
             (ORIGIN, "zone"),

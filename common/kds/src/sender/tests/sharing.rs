@@ -49,12 +49,17 @@ fn synced_streams_hold_no_reference_to_single_entries_or_keys() {
 #[test]
 fn hidden_entries_are_never_sent_removed_or_resent() {
     let in_mesh = |name| Arc::new(SyncEntry::new(WireKey::new("private", name), Vec::new()));
-    let own = SyncEntry::new(WireKey::new("", "own"), Vec::new()).with_zone("east");
+    let east_entry = SyncEntry::new(WireKey::new("", "own"), Vec::new()).with_zone("east");
     let hidden = Arc::new(HiddenEntries {
         meshes: ["private".to_owned()].into(),
         zones: ["east".to_owned()].into(),
     });
-    let mut all = set(&[entry("a", "1"), in_mesh("p"), in_mesh("q"), Arc::new(own)]);
+    let mut all = set(&[
+        entry("a", "1"),
+        in_mesh("p"),
+        in_mesh("q"),
+        Arc::new(east_entry),
+    ]);
     let mut stream = TestStream::foreign();
     stream.handle(snapshot(1, all.clone().hiding(&hidden)));
     assert_eq!(stream.handle(subscribe("A")), ["A#1 full +a"]);

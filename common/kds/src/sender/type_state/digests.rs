@@ -114,7 +114,8 @@ impl TypeState {
             Comparison::Stale(Vec::new())
         } else {
             let entries = self.entries.iter().zip(fingerprints);
-            let entries = entries.filter(|(_, own)| differs(digest::bucket(*own, offered.len())));
+            let entries = entries
+                .filter(|(_, entry_digest)| differs(digest::bucket(*entry_digest, offered.len())));
             self.resuming = Some(Box::new(Resuming::Asked {
                 entries: entries.map(|(entry, _)| Arc::clone(entry)).collect(),
                 checkpoint: newest.clone(),
