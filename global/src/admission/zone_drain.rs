@@ -55,8 +55,8 @@ pub(super) fn check(
     let name = write.resource.key.name.as_str();
     let specs = write.after.list_in(Zone::DESCRIPTOR.name, "");
     let zones = status.zones(specs.keys().map(|key| key.name.as_str()));
-    let own = zones.iter().find(|zone| zone.name == name);
-    if let Some(cause) = own.and_then(why_not_drainable) {
+    let found = zones.iter().find(|zone| zone.name == name);
+    if let Some(cause) = found.and_then(why_not_drainable) {
         return Err(Problem::conflict(format!(
             "zone {name} cannot be drained: {cause}. Take its addresses out of DNS, and set `enabled: false` to stop the traffic from other zones"
         )));
@@ -64,7 +64,7 @@ pub(super) fn check(
     if drain.force {
         return Ok(Vec::new());
     }
-    let Some(own) = own.filter(|zone| knows_hostnames(zone)) else {
+    let Some(target) = found.filter(|zone| knows_hostnames(zone)) else {
         return Err(Problem::conflict(format!(
             "zone {name} has not reported which hostnames it serves, so one may have no healthy zone left: wait until it and its gateways are connected, or use --force (drain.force)"
         )));
@@ -75,14 +75,14 @@ pub(super) fn check(
         .filter(|(_, spec)| drain_of(spec).is_none())
         .map(|(key, _)| key.name.as_str())
         .collect();
-    let lost = hostnames_only_in(&table, own, |zone| remaining.contains(zone));
+    let lost = hostnames_only_in(&table, target, |zone| remaining.contains(zone));
     if !lost.is_empty() {
         let names = list(&lost);
         return Err(Problem::conflict(format!(
             "zone {name} was not drained, because {names} would have no healthy zone left: see `torii status`, undrain or repair another zone, or use --force (drain.force)"
         )));
     }
-    let backends = backends_only_in(&table, &zones, own, |zone| remaining.contains(zone));
+    let backends = backends_only_in(&table, &zones, target, |zone| remaining.contains(zone));
     if !backends.is_empty() {
         let names = list(&backends);
         return Err(Problem::conflict(format!(

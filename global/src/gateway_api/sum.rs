@@ -172,11 +172,11 @@ pub(super) fn gateway(
             ..listener.clone()
         }
     });
-    let own = answers
+    let zone_conditions = answers
         .iter()
         .map(|answer| answer.part(|status| Some(&*status.conditions)));
     ObjectStatus {
-        conditions: conditions(&Vec::from_iter(own), required),
+        conditions: conditions(&Vec::from_iter(zone_conditions), required),
         listeners: listeners.collect(),
         attached_listener_sets: statuses()
             .filter_map(|status| status.attached_listener_sets)

@@ -126,7 +126,7 @@ impl GatewayApiFilter {
                     .filter(|change| change.key.kind == *kind);
                 let objects = of_kind.filter_map(|change| change.after.as_deref());
                 let placed =
-                    wire_keys(objects.filter(|own| self.placement.includes(&self.zone, own)));
+                    wire_keys(objects.filter(|object| self.placement.includes(&self.zone, object)));
                 let withheld = changes
                     .upserts
                     .extract_if(.., |resource| !placed.contains(&resource.key));

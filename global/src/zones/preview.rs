@@ -85,7 +85,7 @@ fn snapshot(zone: &str, view: &View) -> FullSnapshot {
 fn difference(before: FullSnapshot, after: FullSnapshot) -> BTreeMap<KindName, Changes> {
     let mut types = BTreeMap::<_, Changes>::new();
     for (kind, entries) in &before.types {
-        let remains = |key| after.types.get(kind).and_then(|own| own.get(key)).is_some();
+        let remains = |key| after.types.get(kind).and_then(|set| set.get(key)).is_some();
         let removed = entries.iter().filter(|entry| !remains(&entry.key));
         let changes = types.entry(kind.clone()).or_default();
         changes.removals = removed.map(|entry| entry.key.clone()).collect();
@@ -94,7 +94,7 @@ fn difference(before: FullSnapshot, after: FullSnapshot) -> BTreeMap<KindName, C
         let old = before.types.get(&kind);
         let changed = entries
             .iter()
-            .filter(|entry| old.and_then(|own| own.get(&entry.key)) != Some(*entry));
+            .filter(|entry| old.and_then(|set| set.get(&entry.key)) != Some(*entry));
         types.entry(kind).or_default().upserts = changed.cloned().collect();
     }
     types
@@ -137,7 +137,10 @@ pub(super) mod tests {
             let previewed = before.preview(proposal, jiff::Timestamp::UNIX_EPOCH);
             let (after, batch) = previewed.unwrap().unwrap();
             let preview = preview(zone, &before, &after, &batch);
-            let keys = preview.changes.into_iter().filter_map(|own| own.resource);
+            let keys = preview
+                .changes
+                .into_iter()
+                .filter_map(|change| change.resource);
             let names = Vec::from_iter(keys.map(|key| key.name)).join(" ");
             (names, preview.has_stored_resources)
         };

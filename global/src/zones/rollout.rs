@@ -30,7 +30,7 @@ pub(super) struct ZoneRolloutView {
 
 impl ZoneRolloutView {
     pub(super) fn for_zone(zone: &str, view: &View) -> Self {
-        let mut own = Self {
+        let mut zone_rollout = Self {
             zone: zone.to_owned(),
             sent: None,
             staged: BTreeSet::new(),
@@ -40,15 +40,15 @@ impl ZoneRolloutView {
             let received = torii_rollout::preview(view, running.changes(view))
                 .map(|(after, batch)| preview(zone, view, &after, &batch))
                 .unwrap_or_default();
-            own.staged = running
+            zone_rollout.staged = running
                 .documents
                 .iter()
-                .map(|own| own.key.clone())
+                .map(|document| document.key.clone())
                 .collect();
-            own.changes_filters = received.changes_filters;
-            own.sent = Some(Arc::new(encode(running, received)));
+            zone_rollout.changes_filters = received.changes_filters;
+            zone_rollout.sent = Some(Arc::new(encode(running, received)));
         }
-        own
+        zone_rollout
     }
 
     /// Returns whether a batch can change the ZoneRollout.
@@ -69,7 +69,7 @@ impl ZoneRolloutView {
                 .before
                 .iter()
                 .chain(&change.after)
-                .any(|own| Rollout::is_running(own))
+                .any(|record| Rollout::is_running(record))
                 || self.sent.is_some() && (self.staged.contains(key) || is_referenced())
         })
     }
@@ -96,7 +96,7 @@ impl ZoneRolloutView {
 
 fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
     let documents: Result<Vec<_>, _> = received.changes.into_iter().map(document).collect();
-    let mut own = RunningRollout {
+    let mut for_zone = RunningRollout {
         status: RolloutStatus {
             from_global: true,
             unverified: Vec::new(),
@@ -107,29 +107,35 @@ fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
         error: documents.as_ref().err().cloned(),
         documents: documents.unwrap_or_default(),
     };
-    let keys = BTreeSet::from_iter(own.documents.iter().map(|own| original_key(&own.key)));
-    own.status
+    let keys = BTreeSet::from_iter(
+        for_zone
+            .documents
+            .iter()
+            .map(|document| original_key(&document.key)),
+    );
+    for_zone
+        .status
         .resources
-        .retain(|own| keys.contains(&own.resource));
-    if own.documents.is_empty() {
-        own.status.author.clear();
+        .retain(|change| keys.contains(&change.resource));
+    if for_zone.documents.is_empty() {
+        for_zone.status.author.clear();
     }
-    let resource = own.to_resource(&own.status.name);
+    let resource = for_zone.to_resource(&for_zone.status.name);
     if resource.spec.len() <= MAX_SPEC_BYTES {
         return resource;
     }
-    own.documents.clear();
-    own.error = Some(
+    for_zone.documents.clear();
+    for_zone.error = Some(
         "the candidate and the stored resources that it needs there are too large to send"
             .to_owned(),
     );
-    own.to_resource(&own.status.name)
+    for_zone.to_resource(&for_zone.status.name)
 }
 
 fn document(change: PlannedChange) -> Result<Document, String> {
     let (key, received) = SyncOrigin::Global.decode_planned(change)?;
     let imported = received
-        .map(|own| SyncOrigin::Global.import(own))
+        .map(|resource| SyncOrigin::Global.import(resource))
         .transpose();
     let imported = imported.map_err(|error| error.to_string())?;
     Ok(Document {

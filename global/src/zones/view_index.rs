@@ -75,7 +75,7 @@ impl ViewIndex {
         let groups = self.groups.get_or_init(|| {
             let mut by_gateways = BTreeMap::<_, ObjectGroup>::new();
             let all = self.view.iter();
-            for object in all.filter(|own| gateway_api::is_kind(own.key.kind.as_str())) {
+            for object in all.filter(|resource| gateway_api::is_kind(resource.key.kind.as_str())) {
                 let gateways = self.placement().zones_of(object);
                 let addresses = Vec::from_iter(gateways.iter().copied().map(std::ptr::from_ref));
                 let (_, objects) = by_gateways

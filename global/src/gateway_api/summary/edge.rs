@@ -32,10 +32,10 @@ impl Summary {
             .map(|ancestor| self.sum_ancestor(ancestor, answers));
         status.parents.splice(..0, summed);
         if status.parents.is_empty() && status.conditions.is_empty() {
-            let own = answers
+            let zone_conditions = answers
                 .iter()
                 .map(|answer| answer.part(|status| Some(&*status.conditions)));
-            status.conditions = sum::conditions(&Vec::from_iter(own), &[ACCEPTED]);
+            status.conditions = sum::conditions(&Vec::from_iter(zone_conditions), &[ACCEPTED]);
         }
         status
     }
@@ -51,7 +51,7 @@ impl Summary {
                 let mut all = status.parents.iter();
                 Some(
                     &*all
-                        .find(|own| identify(own) == identify(ancestor))?
+                        .find(|reported| identify(reported) == identify(ancestor))?
                         .conditions,
                 )
             })
@@ -64,7 +64,7 @@ impl Summary {
         // Most MeshGateways run in only some of the zones that receive them.
         let lacks_proxy = |answer: &ZoneAnswer<'_, &[ApiCondition]>| {
             let programmed = answer.value.and_then(|all| find(all, PROGRAMMED));
-            programmed.is_some_and(|own| own.reason == reason::NO_PROXY)
+            programmed.is_some_and(|condition| condition.reason == reason::NO_PROXY)
         };
         if is_in_mesh(ancestor) && !zones.iter().all(lacks_proxy) {
             zones.retain(|answer| !lacks_proxy(answer));

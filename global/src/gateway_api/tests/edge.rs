@@ -186,7 +186,7 @@ async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
         let last = status
             .parents
             .iter()
-            .filter_map(|own| own.conditions.last());
+            .filter_map(|parent| parent.conditions.last());
         Vec::from_iter(last.map(|condition| condition.reason.clone()))
     };
     report("east");
@@ -195,7 +195,11 @@ async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
     assert_eq!(reasons(), ["Programmed", "TargetNotFound"]);
     let mut problems = global.summed.report().problems;
     problems.retain(|problem| problem.is_about(&id.key()));
-    let found = Vec::from_iter(problems.iter().map(|own| (own.is_error(), &own.code)));
+    let found = Vec::from_iter(
+        problems
+            .iter()
+            .map(|problem| (problem.is_error(), &problem.code)),
+    );
     assert_eq!(found, [(true, &ProblemCode::TargetNotFound)]);
     global.summed.store.shutdown().await;
 }
@@ -225,7 +229,9 @@ async fn status_names_the_kuma_zone_that_does_not_get_a_restricted_gateway() {
     let problems = global.summed.report().problems;
     let expected = "zone old cannot enforce edge policies, and therefore does not receive MeshGateway default/edge";
     assert!(
-        problems.iter().any(|own| own.reason.starts_with(expected)),
+        problems
+            .iter()
+            .any(|problem| problem.reason.starts_with(expected)),
         "{problems:?}"
     );
     store.shutdown().await;

@@ -246,7 +246,13 @@ async fn kuma_zone_loses_a_gateway_while_a_policy_restricts_it() {
     assert!(!zone.apply_batch(&batch, &fixture.store.view()));
     let mut changed = encoder.changes(Variant::Hashed, "cluster", &batch);
     zone.adapt_changes(&batch, &mut changed);
-    assert!(changed.shared.is_empty() && changed.types.values().all(|own| own.upserts.is_empty()));
+    assert!(
+        changed.shared.is_empty()
+            && changed
+                .types
+                .values()
+                .all(|changes| changes.upserts.is_empty())
+    );
     fixture.store.shutdown().await;
 }
 
