@@ -243,7 +243,7 @@ async fn apply_and_restart(binary: &Path, routes: usize) -> Fallible<Figures> {
     site.wait_until_idle().await?;
     let full = site.memory_mib().await?;
     let [global_kib, zone_kib] =
-        [0, 1].map(|own| (full[own] - empty[own]) * 1024.0 / routes as f64);
+        [0, 1].map(|index| (full[index] - empty[index]) * 1024.0 / routes as f64);
 
     site.zone()?.restart().await?;
     // Only the restarted zone can confirm this write, which changes nothing for the gateway.

@@ -201,8 +201,8 @@ fn grpc_message(fields: &http::HeaderMap) -> String {
 /// Returns the Secret whose key a proxy is meant to get.
 fn own_key(shape: Shape) -> BTreeSet<&'static str> {
     let gateways = [EDGE, EDGE_SHOP, WEB_BANK].into_iter().zip(SECRETS);
-    let own = gateways.filter(|(gateway, _)| *gateway == shape);
-    own.map(|(_, (secret, _))| secret).collect()
+    let matching = gateways.filter(|(gateway, _)| *gateway == shape);
+    matching.map(|(_, (secret, _))| secret).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -266,10 +266,12 @@ async fn token_registers_only_proxies_and_obtains_only_keys_that_it_was_issued_f
 async fn token_cannot_take_over_running_or_precreated_gateway() {
     let fixture = SecretsFixture::start().await;
     let deployment = &fixture.deployment;
-    let own = fixture
+    let running_token = fixture
         .token_for_file(&dataplane("running", EDGE_SHOP))
         .await;
-    let running = fixture.connect(&own, "running", Some(EDGE_SHOP)).await;
+    let running = fixture
+        .connect(&running_token, "running", Some(EDGE_SHOP))
+        .await;
     let running = running.unwrap();
     let applied = dataplane("applied", EDGE_SHOP);
     deployment
