@@ -98,8 +98,8 @@ pub(super) fn report(installation: &Installation<'_>, report: &mut MigrationRepo
     }
 
     let current = installation.current.unwrap_or_default();
-    let with_zones = documents.iter().filter(|_| is_multi_zone);
-    let mut zones = ZoneNames::new(with_zones.chain(current));
+    let with_zones = if is_multi_zone { documents } else { &[] };
+    let mut zones = ZoneNames::new(with_zones.iter().chain(current));
     if is_global {
         report_references(&input, &zones, is_multi_zone, None, report);
     }

@@ -52,7 +52,11 @@ pub(super) fn skip_reason(
             && !document.is_copy()
             && !document.key.mesh.is_empty()
             && document.label(label::ORIGIN).is_none();
-    let zone = document.label(label::ZONE).filter(|_| is_multi_zone);
+    let zone = if is_multi_zone {
+        document.label(label::ZONE)
+    } else {
+        None
+    };
     match (&document.namespace, &options.mode) {
         (Some(_), _)
             if in_zone && options.is_takeover && document.value["apiVersion"].is_string() =>

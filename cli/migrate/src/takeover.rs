@@ -72,18 +72,16 @@ pub fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
             "mesh {mesh} has transparent proxies, and the export lacks kuma-{mesh}-dns-vips with the VIPs that their applications have cached; add it from Kuma's store, as the guide shows"
         )
     });
-    let objects = documents
-        .iter()
-        .filter(|_| is_cluster)
-        .filter_map(|object| {
-            Some(format!(
-                "{}: {}",
-                object.key,
-                kubernetes::obstacle(object, zone)?
-            ))
-        });
-    let invalid_vips = vips::collect(documents).err();
-    unknown_vips.chain(invalid_vips).chain(objects).collect()
+    let mut reasons: Vec<String> = unknown_vips.collect();
+    reasons.extend(vips::collect(documents).err());
+    if is_cluster {
+        for object in documents {
+            if let Some(reason) = kubernetes::obstacle(object, zone) {
+                reasons.push(format!("{}: {reason}", object.key));
+            }
+        }
+    }
+    reasons
 }
 
 /// Returns whether a resource in the export of a zone was written or generated there.

@@ -174,7 +174,9 @@ impl Demo {
             "\n{}",
             status::render(&document, terminal.color_stdout)
         ))?;
-        if let Some(shop) = shop.as_ref().filter(|_| self.check) {
+        if self.check
+            && let Some(shop) = &shop
+        {
             check::check(deployment, shop, progress).await?;
         }
         Ok(shop)

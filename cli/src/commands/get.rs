@@ -123,7 +123,11 @@ impl Get {
             return Err(Failure::Usage(reason.to_owned()));
         }
         if hostnames::KIND_ALIASES.contains(&kind.as_str()) {
-            let mesh = self.scope.mesh_arg.explicit().filter(|_| !self.all_meshes);
+            let mesh = if self.all_meshes {
+                None
+            } else {
+                self.scope.mesh_arg.explicit()
+            };
             let (client, format) = self.prepare_derived("hostnames", mesh, terminal).await?;
             return hostnames::show(&client, mesh, name, format).await;
         }

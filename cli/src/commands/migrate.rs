@@ -219,9 +219,14 @@ impl Migrate {
         let zones = global.status().await?.zones;
         let is_connected =
             rename.old != rename.new && zones.iter().any(|zone| zone.name == rename.old);
-        let api = self.kuma.client()?.filter(|_| !is_connected);
+        let kuma_client = self.kuma.client()?;
+        let api = if is_connected {
+            None
+        } else {
+            kuma_client.as_ref()
+        };
         let namespace = &self.kuma.system_namespace;
-        let mut comparison = Comparison::read(global, api.as_ref(), namespace).await?;
+        let mut comparison = Comparison::read(global, api, namespace).await?;
         comparison.replace_zone(rename.old, rename.new, imported);
         if rename.old == rename.new {
             return comparison

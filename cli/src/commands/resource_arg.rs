@@ -132,7 +132,10 @@ impl ScopeArgs {
 
     /// As in kubectl, the flag does not apply to cluster-scoped kinds.
     fn namespace_of(&self, kind: &Descriptor) -> Option<&str> {
-        self.namespace.as_deref().filter(|_| kind.namespaced)
+        if !kind.namespaced {
+            return None;
+        }
+        self.namespace.as_deref()
     }
 }
 

@@ -147,7 +147,9 @@ impl Run {
         let no_home = || Failure::Usage("HOME is not set: pass --data-dir".to_owned());
         let dir = DataDir::new(&dir.ok_or_else(no_home)?)?;
         let site = self.site.resolve()?;
-        if let Some(site) = site.as_ref().filter(|_| self.site.print) {
+        if self.site.print
+            && let Some(site) = &site
+        {
             print(&site.printed()?)?;
             return Ok(Exit::Success);
         }
@@ -252,10 +254,12 @@ impl Run {
                 }
             },
         }
-        let own_context = self.data_dir.as_ref().map(|_| dir.file("context.yaml"));
         let flags = ConnectionFlags::from_env();
-        let context = own_context.filter(|_| flags.config_file.is_none());
-        let context = context.unwrap_or_else(|| flags.path());
+        let context = if self.data_dir.is_some() && flags.config_file.is_none() {
+            dir.file("context.yaml")
+        } else {
+            flags.path()
+        };
         let processes = Processes::new(dir, context, envoy, self.gateway_address, ports, &host)?;
         processes.update_contexts()?;
         Ok(Service {

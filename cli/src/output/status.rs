@@ -107,7 +107,10 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
 
 /// Renders the measurements of a cluster with several nodes.
 fn render_raft(status: &Status) -> Option<String> {
-    let raft = status.raft.as_ref().filter(|_| status.nodes.len() > 1)?;
+    if status.nodes.len() <= 1 {
+        return None;
+    }
+    let raft = status.raft.as_ref()?;
     let round_trips: Vec<String> = raft
         .round_trip_ms
         .iter()

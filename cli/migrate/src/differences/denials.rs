@@ -85,7 +85,8 @@ pub(super) fn report(
                     add(policy.source, &field, &repeat_denial);
                 }
             }
-            if let Some(moved) = moved.filter(|_| reaches(new))
+            if let Some(moved) = moved
+                && reaches(new)
                 && !policy
                     .uncovered(&moved, policies, &rules, rename)
                     .is_empty()

@@ -51,8 +51,9 @@ impl<'a> ZoneNames<'a> {
             }
         };
         for name in [label::ZONES, label::ZONE] {
-            let value = document.label(name);
-            if let Some(zones) = value.filter(|_| is_global || name == label::ZONES) {
+            if (is_global || name == label::ZONES)
+                && let Some(zones) = document.label(name)
+            {
                 for zone in zones.split(',') {
                     add(zone.trim(), &format!("labels.{name}"));
                 }

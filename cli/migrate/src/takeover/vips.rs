@@ -32,8 +32,10 @@ pub(crate) fn collect(documents: &[KumaDocument]) -> Result<InheritedVips, Strin
 /// Returns the mesh, if the document has the VIPs of its `.mesh` and other hostnames.
 pub(super) fn table_mesh(document: &KumaDocument) -> Option<&str> {
     let name = document.key.name.strip_prefix("kuma-")?;
-    let is_config = ["Config", "ConfigMap"].contains(&document.kind());
-    name.strip_suffix("-dns-vips").filter(|_| is_config)
+    if !["Config", "ConfigMap"].contains(&document.kind()) {
+        return None;
+    }
+    name.strip_suffix("-dns-vips")
 }
 
 /// Reads Kuma's table, whose keys are `0:SERVICE`, `1:HOST` or `2:HOSTNAME`.

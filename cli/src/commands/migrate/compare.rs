@@ -69,7 +69,11 @@ impl CompareProxies {
         let rename = pair.filter(|(old, new)| old != new);
         let rename = rename.map(|(old, new)| ZoneRename { old, new });
         // A zone does not have the policies of the other zones.
-        let selected = zone.filter(|_| local.is_some() || rename.is_none());
+        let selected = if local.is_some() || rename.is_none() {
+            zone
+        } else {
+            None
+        };
         let findings = comparison
             .run(selected, rename, &self.accept, terminal)
             .await?;

@@ -128,9 +128,11 @@ impl TakeOverZone {
             let detail = "is not in the zone; if its pod still runs, see the Events of that pod";
             report.add(MigrationStatus::Warning, proxy, detail);
         }
-        let revision = match batch.filter(|_| report.count(MigrationStatus::Invalid) == 0) {
-            Some(batch) => Some(client.apply(batch, |_, _| String::new()).await?.revision),
-            None => None,
+        let revision = match batch {
+            Some(batch) if report.count(MigrationStatus::Invalid) == 0 => {
+                Some(client.apply(batch, |_, _| String::new()).await?.revision)
+            }
+            _ => None,
         };
         let imported = report.count(MigrationStatus::Imported);
         let summary = format!("imported {imported} resources; the zone now serves its proxies");

@@ -122,9 +122,11 @@ impl WantedProxy {
                 },
             });
         }
-        let selectors = document["selectors"].as_array();
-        let selectors = selectors.filter(|_| document["type"] == MeshGateway::DESCRIPTOR.name)?;
-        let mut selectors = selectors
+        if document["type"] != MeshGateway::DESCRIPTOR.name {
+            return None;
+        }
+        let mut selectors = document["selectors"]
+            .as_array()?
             .iter()
             .filter_map(|selector| selector["match"].as_object());
         let tags =

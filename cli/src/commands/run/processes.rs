@@ -238,7 +238,9 @@ impl Processes {
         let own_file = self.dir.file("global/context.yaml");
         let loaded = load_context(&own_file);
         self.dir.remove_if_unused(host);
-        if let Some(local_context) = loaded.ok().filter(|_| !own_file.exists()) {
+        if let Ok(local_context) = loaded
+            && !own_file.exists()
+        {
             // The next start replaces a context that remains.
             let _ = ContextFile::update(&self.context, |file| {
                 file.contexts
@@ -261,12 +263,12 @@ impl Processes {
             if !own_file.exists() {
                 continue;
             }
-            let (local_context, url) =
-                (load_context(&own_file)?, Some(self.own_url("https", port)));
-            for path in [&self.context, &own_file]
-                .into_iter()
-                .filter(|_| local_context.address != url)
-            {
+            let local_context = load_context(&own_file)?;
+            let url = Some(self.own_url("https", port));
+            if local_context.address == url {
+                continue;
+            }
+            for path in [&self.context, &own_file] {
                 ContextFile::update(path, |file| {
                     for other in file.contexts.values_mut() {
                         if (&other.ca, &other.address)

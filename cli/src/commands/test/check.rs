@@ -241,11 +241,12 @@ fn describe(outcome: &RequestOutcome) -> String {
         (_, backends) => {
             let mut shares = BTreeMap::new();
             for backend in backends {
-                let problem = backend.problem.as_ref().filter(|_| is_invalid(backend));
-                let name = problem.map_or_else(
-                    || backend_name(backend),
-                    |problem| format!("an error ({})", problem.reason),
-                );
+                let name = match &backend.problem {
+                    Some(problem) if is_invalid(backend) => {
+                        format!("an error ({})", problem.reason)
+                    }
+                    _ => backend_name(backend),
+                };
                 *shares.entry(name).or_default() += backend.percentage;
             }
             describe_shares(&shares)
