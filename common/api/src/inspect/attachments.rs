@@ -108,8 +108,11 @@ fn inbound_policies(
     fn keys<K: torii_resource::Kind>(policies: Vec<&Policy<K>>) -> Vec<ResourceKey> {
         policies.iter().map(|policy| policy.key.clone()).collect()
     }
-    let permission = policy::for_inbound(&tables.permissions, tags);
-    let permission = permission.filter(|_| matched.named("MeshTrafficPermission").is_empty());
+    let permission = if matched.named("MeshTrafficPermission").is_empty() {
+        policy::for_inbound(&tables.permissions, tags)
+    } else {
+        None
+    };
     [
         keys(permission.into_iter().collect()),
         keys(policy::all_for_inbound(&tables.fault_injections, tags)),

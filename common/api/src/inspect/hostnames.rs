@@ -105,7 +105,7 @@ fn inbound_services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
 /// Returns the services of the stored resource if it is a Dataplane.
 fn stored_services(key: &ResourceKey, view: &View) -> impl Iterator<Item = String> {
     let is_dataplane = key.kind.as_str() == Dataplane::DESCRIPTOR.name;
-    let stored = view.get(key).filter(|_| is_dataplane);
+    let stored = if is_dataplane { view.get(key) } else { None };
     stored
         .into_iter()
         .flat_map(|resource| inbound_services(&resource.spec))

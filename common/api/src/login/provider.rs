@@ -325,10 +325,12 @@ impl Provider {
         let id_token = tokens.id_token();
         let id_token = id_token.ok_or_else(|| self.failure(&"its response has no ID token"))?;
         let claims = self.verify(&id_token.to_string(), nonce).await?;
-        let endpoint = metadata.endpoints.userinfo_endpoint.as_ref();
-        let Some(endpoint) = endpoint.filter(|_| !self.config.rules.is_complete(&claims)) else {
+        let Some(endpoint) = &metadata.endpoints.userinfo_endpoint else {
             return Ok(claims);
         };
+        if self.config.rules.is_complete(&claims) {
+            return Ok(claims);
+        }
         let token = tokens.access_token().secret();
         let info = metadata.http.0.get(endpoint, Some(token)).await;
         let mut info: Map<String, Value> = info.map_err(|error| self.failure(&error))?;

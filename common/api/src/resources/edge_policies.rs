@@ -126,10 +126,10 @@ fn is_from_cluster(labels: &Labels) -> bool {
 fn data_violations(resource: &Resource, after: &ProjectedState<'_>) -> Violations {
     let (key, mut violations) = (&resource.key, Violations::new());
     let check = |reference: &DataReference, data: &ResourceKey| {
-        let spec = after
-            .get(data)
-            .filter(|_| DATA_KINDS.contains(&reference.kind))?;
-        let mut spec: Value = serde_json::from_slice(spec).ok()?;
+        if !DATA_KINDS.contains(&reference.kind) {
+            return None;
+        }
+        let mut spec: Value = serde_json::from_slice(after.get(data)?).ok()?;
         let entries: BTreeMap<String, String> = spec
             .get_mut("data")
             .and_then(|data| serde_json::from_value(data.take()).ok())
@@ -217,9 +217,11 @@ pub(crate) fn ordered_secrets(key: &ResourceKey, spec: &[u8]) -> Vec<ResourceKey
     let names = of_listeners
         .chain([&spec["secretName"]])
         .filter_map(Value::as_str);
-    let mesh = spec["mesh"]
-        .as_str()
-        .filter(|_| key.kind.as_str() == "ACMECertificate");
+    let mesh = if key.kind.as_str() == "ACMECertificate" {
+        spec["mesh"].as_str()
+    } else {
+        None
+    };
     let secret = |name: &str| match mesh {
         Some(mesh) => ResourceKey::of::<Secret>(mesh, name),
         None => ResourceKey::new(

@@ -85,7 +85,10 @@ impl<'a> Strategies<'a> {
             .copied();
         let best = || of_first.min_by_key(|name| unmet(*name).is_some());
         let name = requested.or_else(best).unwrap_or(DEFAULT_STRATEGY);
-        match unmet(name).filter(|_| principal.emergency().is_none()) {
+        if principal.emergency().is_some() {
+            return Ok(name);
+        }
+        match unmet(name) {
             None => Ok(name),
             Some((key, names)) => Err(Problem::conflict(format!(
                 "{key} requires the RolloutStrategy {}, not {name}. Choose that one, or change the resource in a rollout of its own",
@@ -105,8 +108,13 @@ impl<'a> Strategies<'a> {
         action: &str,
         alternative: &str,
     ) -> Result<(), Problem> {
-        let mut keys = rollout.keys().filter(|_| principal.emergency().is_none());
-        match keys.find_map(|key| Some((key, *self.required_for(key).first()?))) {
+        if principal.emergency().is_some() {
+            return Ok(());
+        }
+        match rollout
+            .keys()
+            .find_map(|key| Some((key, *self.required_for(key).first()?)))
+        {
             None => Ok(()),
             Some((key, name)) => Err(emergency_required(
                 name,
@@ -179,11 +187,14 @@ pub(crate) fn check_plain_write(
     principal: &Principal,
     requested: &[Change],
 ) -> Result<(), Problem> {
+    if principal.emergency().is_some() {
+        return Ok(());
+    }
     let strategies = LazyCell::new(|| Strategies::new(view));
     let staged = requested
         .iter()
         .filter(|change| can_require_rollout(view, &change.key));
-    for change in staged.filter(|_| principal.emergency().is_none()) {
+    for change in staged {
         let Some(&name) = strategies.required_for(&change.key).first() else {
             continue;
         };

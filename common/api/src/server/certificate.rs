@@ -112,7 +112,9 @@ impl CertificateRole {
                 tracing::info!("reloaded {flag}");
             }
             let error = reloaded.err().map(|error| error.to_string());
-            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+            if error != last_error
+                && let Some(error) = &error
+            {
                 tracing::warn!(%error, "failed to reload {flag}; keeping the previous certificate");
             }
             last_error = error;

@@ -62,7 +62,9 @@ pub(crate) async fn start(
         Err(BatchError::Intents(errors)) => return Err(batch.into_problem(errors).into()),
         Err(BatchError::Batch(problem)) => return Err(problem.into()),
     };
-    if let Some(name) = rollout.as_ref().filter(|_| outcome != Outcome::Unchanged) {
+    if let Some(name) = &rollout
+        && outcome != Outcome::Unchanged
+    {
         torii_audit::note::change(&Rollout::key(name), outcome);
         note_staged(&api.store, name);
     }
