@@ -80,9 +80,9 @@ impl Table {
         let oldest = user_sessions
             .min_by_key(|(_, entry)| entry.expires)
             .map(|(key, _)| *key);
-        if let Some(replaced) = oldest
-            .filter(|_| is_full)
-            .and_then(|key| entries.remove(&key))
+        if is_full
+            && let Some(key) = oldest
+            && let Some(replaced) = entries.remove(&key)
         {
             replaced.ended.send_replace(true);
         }

@@ -208,8 +208,14 @@ fn members(status: &Status) -> Markup {
             }
         } }
     };
-    let raft = status.raft.as_ref().filter(|_| status.nodes.len() > 1);
-    let tolerance = raft.and_then(RaftTiming::describe_failure_tolerance);
+    let tolerance = if status.nodes.len() > 1 {
+        status
+            .raft
+            .as_ref()
+            .and_then(RaftTiming::describe_failure_tolerance)
+    } else {
+        None
+    };
     let aside = html! { span.muted { @if let Some(tolerance) = tolerance { (tolerance) ", " } "Torii " (status.version) } };
     html! { @if !status.nodes.is_empty() { (card("Raft members", &aside, &table)) } }
 }
