@@ -54,8 +54,10 @@ pub fn check(
     let networking = dataplane.networking.unwrap_or_default();
 
     // torii-kube names Dataplanes `NAME.NAMESPACE`, and labels only those of pods with a namespace.
-    let in_name = key.name.rsplit_once('.').map(|(_, namespace)| namespace);
-    let in_name = in_name.filter(|_| labels.contains_key(label::CLUSTER));
+    let in_name = match key.name.rsplit_once('.') {
+        Some((_, namespace)) if labels.contains_key(label::CLUSTER) => Some(namespace),
+        _ => None,
+    };
     let gateway = networking.gateway.as_ref();
     let in_service = gateway.and_then(|gateway| service_namespace(gateway.tags.get(SERVICE)?));
     let namespaces = [labels.get(label::NAMESPACE), in_name, in_service];

@@ -112,7 +112,10 @@ pub fn parse_backend(
     let violations = check_root(|checker| {
         parsed = read_backend(mesh, backend, &mut checker.at_index("mtls.backends", index));
     });
-    parsed.filter(|_| violations.is_empty()).ok_or(violations)
+    match parsed {
+        Some(backend) if violations.is_empty() => Ok(backend),
+        _ => Err(violations),
+    }
 }
 
 /// Validates the CA backends of a Mesh, except for checks that need certificates.

@@ -77,13 +77,15 @@ pub fn check_stored(resource: &Resource) -> Result<(), ForbiddenResource> {
         return Ok(());
     };
     if !kind.is_target_ref_policy() {
-        let violations = application_namespace(resource)
-            .filter(|_| kind.descriptor.namespaced)
-            .map(|namespace| rules::check_resource(kind, &namespace, &resource.spec));
-        return match violations {
-            Some(found) if !found.is_empty() => Err(ForbiddenResource::Ignored(found)),
-            _ => Ok(()),
-        };
+        if kind.descriptor.namespaced
+            && let Some(namespace) = application_namespace(resource)
+        {
+            let violations = rules::check_resource(kind, &namespace, &resource.spec);
+            if !violations.is_empty() {
+                return Err(ForbiddenResource::Ignored(violations));
+            }
+        }
+        return Ok(());
     }
     let claimed = PolicyRole::from_label(resource.label(label::POLICY_ROLE));
     if claimed == PolicyRole::System {
@@ -129,9 +131,11 @@ pub fn is_producer_policy(resource: &Resource) -> bool {
 /// Returns the namespace of a resource that was written outside the control plane's namespace. Only
 /// such a resource has its namespace in its name.
 fn application_namespace(resource: &Resource) -> Option<String> {
-    let namespace = resource.label(label::NAMESPACE);
-    let namespace = namespace.filter(|_| resource.name_in_zone() != resource.display_name());
-    namespace.map(str::to_owned)
+    let namespace = resource.label(label::NAMESPACE)?;
+    if resource.name_in_zone() == resource.display_name() {
+        return None;
+    }
+    Some(namespace.to_owned())
 }
 
 /// Returns the namespace to which a resource is confined. The Universal format lets an author set any

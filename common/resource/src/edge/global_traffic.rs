@@ -234,13 +234,13 @@ impl GlobalTrafficPolicy {
             checker.range("minHealthyPercent", health.min_healthy_percent, 1, 100);
             let mut seen = BTreeSet::new();
             checker.entries("hosts", &health.hosts, 0, |host, checker| {
-                match hostname::normalize(&host.hostname).filter(|_| !host.hostname.is_empty()) {
-                    Some(name) => checker.reject_if(
+                match hostname::normalize(&host.hostname) {
+                    Some(name) if !host.hostname.is_empty() => checker.reject_if(
                         !seen.insert(name),
                         "hostname",
                         "is listed twice: merge the entries",
                     ),
-                    None => checker.reject(
+                    _ => checker.reject(
                         "hostname",
                         "must be a hostname, or a wildcard such as *.example.com",
                     ),

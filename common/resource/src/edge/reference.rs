@@ -50,13 +50,13 @@ impl KeyRef {
             Some(key) => data
                 .get(key)
                 .ok_or_else(|| format!("it has no key {key:?}")),
-            None => data
-                .values()
-                .next()
-                .filter(|_| data.len() == 1)
-                .ok_or_else(|| {
-                    format!("it has {} entries: name one with the field key", data.len())
-                }),
+            None => match data.values().next() {
+                Some(only) if data.len() == 1 => Ok(only),
+                _ => Err(format!(
+                    "it has {} entries: name one with the field key",
+                    data.len()
+                )),
+            },
         };
         found.map(String::as_str)
     }

@@ -287,8 +287,10 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
     let mut labels = string_map(&document["labels"]);
     // A copy from the global control plane may be stored under another name.
     let stored = document["name"].as_str().unwrap_or_default();
-    let parts = stored.rsplit_once('.').filter(|_| is_namespaced);
-    let (name, namespace) = parts.unwrap_or((stored, "default"));
+    let (name, namespace) = match stored.rsplit_once('.') {
+        Some(parts) if is_namespaced => parts,
+        _ => (stored, "default"),
+    };
     let mut meta = Map::new();
     let name = labels.get(common::DISPLAY_NAME).unwrap_or(&name);
     meta.insert("name".to_owned(), Value::from(*name));

@@ -46,9 +46,12 @@ fn check_conf(conf: Option<&Conf>, checker: &mut FieldChecker<'_>) {
     let thresholds = conf.and_then(|conf| conf.thresholds.as_ref());
     let any_detector = detectors.is_some_and(has_detector);
     let any_threshold = thresholds.is_some_and(has_threshold);
-    let Some(conf) = conf.filter(|_| any_detector || any_threshold) else {
-        let reason = "must have at least one of the detector or threshold configured";
-        return checker.reject("", reason);
+    let conf = match conf {
+        Some(conf) if any_detector || any_threshold => conf,
+        _ => {
+            let reason = "must have at least one of the detector or threshold configured";
+            return checker.reject("", reason);
+        }
     };
     if conf.max_ejection_percent > Some(100) {
         checker.reject("maxEjectionPercent", PERCENT_RANGE);

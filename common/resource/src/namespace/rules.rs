@@ -147,9 +147,10 @@ pub(crate) fn policy_role(
         Ok(_) => {}
         Err((field, reason)) => violations.add(field, reason),
     }
-    role.ok()
-        .filter(|_| violations.is_empty())
-        .ok_or(violations)
+    match role {
+        Ok(role) if violations.is_empty() => Ok(role),
+        _ => Err(violations),
+    }
 }
 
 /// Checks every text in `value`, so that a new field that Envoy formats needs no rule of its own.

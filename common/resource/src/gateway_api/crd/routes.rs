@@ -219,7 +219,9 @@ fn path_match() -> CrdShape {
 
 fn check_grpc_method(method: &Value) -> Result<(), String> {
     for (field, pattern) in [("service", &GRPC_SERVICE), ("method", &GRPC_METHOD)] {
-        if let Some(name) = method[field].as_str().filter(|_| method["type"] == "Exact") {
+        if let Some(name) = method[field].as_str()
+            && method["type"] == "Exact"
+        {
             pattern
                 .check(name)
                 .map_err(|reason| format!("{field} {reason}"))?;

@@ -46,7 +46,10 @@ fn check_listener(listener: &Listener, checker: &mut FieldChecker<'_>) {
         Err(_) => checker.reject("protocol", "must be one of HTTP, HTTPS, TCP, TLS"),
         Ok(_) => {}
     }
-    let Some(tls) = listener.tls.as_ref().filter(|_| !listener.cross_mesh) else {
+    if listener.cross_mesh {
+        return;
+    }
+    let Some(tls) = &listener.tls else {
         return;
     };
     match Mode::try_from(tls.mode) {

@@ -84,18 +84,19 @@ fn load_balancer(
     if let Some(settings) = &balancer.least_request {
         let mut checker = checker.at("loadBalancer.leastRequest");
         checker.range("choiceCount", settings.choice_count, 2, u32::MAX.into());
-        let bias = settings
-            .active_request_bias
-            .as_ref()
-            .map(IntOrString::to_f64);
-        let bias = bias.filter(|_| balancer.algorithm == LoadBalancerAlgorithm::LeastRequest);
-        checker.reject_if(bias == Some(None), "activeRequestBias", MUST_BE_A_NUMBER);
-        let is_negative = bias.flatten().is_some_and(|bias| bias < 0.0);
-        checker.reject_if(
-            is_negative,
-            "activeRequestBias",
-            "must be greater or equal then: 0",
-        );
+        if balancer.algorithm == LoadBalancerAlgorithm::LeastRequest {
+            let bias = settings
+                .active_request_bias
+                .as_ref()
+                .map(IntOrString::to_f64);
+            checker.reject_if(bias == Some(None), "activeRequestBias", MUST_BE_A_NUMBER);
+            let is_negative = bias.flatten().is_some_and(|bias| bias < 0.0);
+            checker.reject_if(
+                is_negative,
+                "activeRequestBias",
+                "must be greater or equal then: 0",
+            );
+        }
     }
     if let Some(settings) = &balancer.ring_hash {
         let mut checker = checker.at("loadBalancer.ringHash");
@@ -134,16 +135,15 @@ fn hash_policies<'a>(
             HashPolicyInput::FilterState => ("filterState", policy.filter_state.is_some()),
         };
         checker.reject_if(!is_set, field, MUST_BE_DEFINED);
-        let cookie = policy
-            .cookie
-            .as_ref()
-            .filter(|_| policy.input == HashPolicyInput::Cookie);
-        let path = cookie.and_then(|cookie| cookie.path.as_deref());
-        checker.reject_if(
-            path.is_some_and(|path| !path.starts_with('/')),
-            "cookie.path",
-            "must be an absolute path",
-        );
+        if policy.input == HashPolicyInput::Cookie {
+            let cookie = policy.cookie.as_ref();
+            let path = cookie.and_then(|cookie| cookie.path.as_deref());
+            checker.reject_if(
+                path.is_some_and(|path| !path.starts_with('/')),
+                "cookie.path",
+                "must be an absolute path",
+            );
+        }
     });
 }
 

@@ -54,11 +54,11 @@ pub(super) fn extract_values<'a>(
         let (separator, next) = after.split_once("{{").unwrap_or((after, ""));
         let value = if next.is_empty() {
             std::mem::take(&mut text).strip_suffix(separator)?
+        } else if separator.is_empty() {
+            return None;
         } else {
             // The separator may also occur inside a value, which would be ambiguous.
-            let (value, remaining) = text
-                .split_once(separator)
-                .filter(|_| !separator.is_empty())?;
+            let (value, remaining) = text.split_once(separator)?;
             let texts = next.split("{{").filter_map(|part| part.split_once("}}"));
             let expected: usize = texts.map(|(_, text)| text.matches(separator).count()).sum();
             if remaining.matches(separator).count() != expected {
