@@ -143,8 +143,10 @@ pub(crate) fn candidate_changes(
     from_global: bool,
 ) -> Vec<Change> {
     let applicable = documents.iter().filter(|document| {
-        let stored = view.get(&document.key).filter(|_| from_global);
-        stored.is_none_or(|stored| stored.label(label::ORIGIN) == Some("global"))
+        !from_global
+            || view
+                .get(&document.key)
+                .is_none_or(|stored| stored.label(label::ORIGIN) == Some("global"))
     });
     let changes = applicable.map(|document| Change {
         key: document.key.clone(),

@@ -188,9 +188,11 @@ impl Rollout {
         if is_over {
             return self.end_stage(zones, now);
         }
-        match pause.filter(|_| !self.is_held) {
-            Some(cause) => self.set_phase(Phase::Paused, self.pause_message(&cause), now),
-            None => self.set_unblocked(now),
+        match pause {
+            Some(cause) if !self.is_held => {
+                self.set_phase(Phase::Paused, self.pause_message(&cause), now)
+            }
+            _ => self.set_unblocked(now),
         }
         if self.status.phase == Phase::Paused
             && (has_queue || zones.iter().any(|zone| zone.blocks_another))

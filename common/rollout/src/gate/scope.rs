@@ -245,11 +245,11 @@ impl ScopeHistory {
             } else {
                 &mut second.control
             };
-            let expected = self
-                .baseline
-                .rates
-                .get(&proxy.proxy)
-                .filter(|_| is_complete);
+            let expected = if is_complete {
+                self.baseline.rates.get(&proxy.proxy)
+            } else {
+                None
+            };
             let ratios = self.baseline.ratios(&proxy.counts, expected.copied());
             let shares = self
                 .baseline
