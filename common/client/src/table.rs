@@ -51,7 +51,10 @@ impl TextTable {
             } else {
                 sanitize::single_line(text)
             });
-            match style.filter(|_| color) {
+            if !color {
+                return cell;
+            }
+            match style {
                 Some(TextStyle::Good) => cell.fg(Color::DarkGreen),
                 Some(TextStyle::Warning) => cell.fg(Color::DarkYellow),
                 Some(TextStyle::Bad) => cell.fg(Color::DarkRed),

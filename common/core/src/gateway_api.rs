@@ -66,6 +66,8 @@ pub fn copy_name(name: &str) -> String {
 /// Returns the name that a stored resource of any kind was written with, which is the one to show to
 /// users. Reverses [`copy_name`].
 pub fn original_name<'a>(kind: &str, stored: &'a str) -> &'a str {
-    let original = stored.strip_suffix(COPY_SUFFIX);
-    original.filter(|_| is_kind(kind)).unwrap_or(stored)
+    match stored.strip_suffix(COPY_SUFFIX) {
+        Some(original) if is_kind(kind) => original,
+        _ => stored,
+    }
 }

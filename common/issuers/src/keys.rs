@@ -275,18 +275,23 @@ fn next_metadata(
     match fetched {
         Ok(fetched) => {
             let is_same = stored.keys == fetched.keys && stored.error.is_none();
+            let fetched_at = match stored.fetched_at {
+                Some(time) if is_same => time,
+                _ => text(now),
+            };
             IssuerMetadata {
-                fetched_at: stored
-                    .fetched_at
-                    .filter(|_| is_same)
-                    .or_else(|| Some(text(now))),
+                fetched_at: Some(fetched_at),
                 ..fetched.clone()
             }
         }
         Err(error) => IssuerMetadata {
             issuer: issuer.to_owned(),
             // Envoy resolves the name itself, so it must stop calling one that has become private.
-            token_endpoint: stored.token_endpoint.filter(|_| !error.is_forbidden),
+            token_endpoint: if error.is_forbidden {
+                None
+            } else {
+                stored.token_endpoint
+            },
             fetched_at: last_success.map(text).or(stored.fetched_at),
             error: Some(error.to_string()),
             ..stored

@@ -149,7 +149,7 @@ pub fn request_encoder(
         // what a resuming stream sends.
         let repeats_node = !std::mem::take(&mut is_first) && request.offer.is_some();
         let mut request = kuma::encode_request(request, &node);
-        if let Some(node) = request.node.as_mut().filter(|_| repeats_node) {
+        if repeats_node && let Some(node) = &mut request.node {
             node.metadata = None;
         }
         request

@@ -44,7 +44,10 @@ impl FenceState {
     /// Returns the checkpoint to send to the global control plane, so that it does not respond from
     /// an older state. Returns `None` if any state is acceptable.
     pub fn announced_checkpoint(&self) -> Option<&Checkpoint> {
-        self.checkpoint.as_ref().filter(|_| !self.accepted_once)
+        if self.accepted_once {
+            return None;
+        }
+        self.checkpoint.as_ref()
     }
 
     /// Encodes the state for storage.
@@ -207,12 +210,10 @@ impl GlobalFence {
     /// # Errors
     /// Fails if the zone must not sync from this global control plane.
     pub fn check(&self, offered: Option<&Checkpoint>) -> Result<(), FenceError> {
-        let Some(stored) = self
-            .state
-            .checkpoint
-            .as_ref()
-            .filter(|_| self.enforced && !self.accepted)
-        else {
+        if !self.enforced || self.accepted {
+            return Ok(());
+        }
+        let Some(stored) = &self.state.checkpoint else {
             return Ok(());
         };
         let Some(offered) = offered else {
@@ -298,9 +299,11 @@ impl GlobalFence {
     /// Returns the state to store in the transaction that advances the zone to `checkpoint`.
     pub fn next_state(&self, checkpoint: Option<&Checkpoint>) -> FenceState {
         FenceState {
-            checkpoint: checkpoint
-                .cloned()
-                .or_else(|| self.state.checkpoint.clone().filter(|_| !self.accepted)),
+            checkpoint: match checkpoint {
+                Some(checkpoint) => Some(checkpoint.clone()),
+                None if self.accepted => None,
+                None => self.state.checkpoint.clone(),
+            },
             accepted_once: false,
         }
     }

@@ -62,8 +62,12 @@ impl InsightKind {
         let spec = body.spec?.value;
         INSIGHT_LAYOUT.check(&spec).ok()?;
         let insight = Insight::decode(spec.as_slice()).ok()?;
-        let certificate = insight.certificate.filter(|_| self.has_certificate());
-        let certificate = Certificate::decode(certificate.unwrap_or_default().as_slice()).ok()?;
+        let certificate = match insight.certificate {
+            Some(encoded) if self.has_certificate() => {
+                Certificate::decode(encoded.as_slice()).ok()?
+            }
+            _ => Certificate::default(),
+        };
         let totals = insight
             .subscriptions
             .iter()
@@ -109,7 +113,11 @@ impl InsightKind {
             id: format!("{}-{since}", report.id),
             control_plane_instance_id: zone.to_owned(),
             connect_time: to_timestamp(since),
-            disconnect_time: to_timestamp(since).filter(|_| !report.connected),
+            disconnect_time: if report.connected {
+                None
+            } else {
+                to_timestamp(since)
+            },
             status: Some(SubscriptionStatus {
                 last_update_time: to_timestamp(activity.updated_at_unix_ms),
                 total: Some(Totals {

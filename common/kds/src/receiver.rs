@@ -154,7 +154,9 @@ impl Transaction {
     pub fn skip_removal_if(&mut self, is_enabled: impl FnOnce() -> bool) {
         let mut changes = self.types.values_mut();
         let found = changes.find(|change| change.full && !change.removals.is_empty());
-        if let Some(change) = found.filter(|_| is_enabled()) {
+        if let Some(change) = found
+            && is_enabled()
+        {
             change.removals.pop_first();
         }
     }

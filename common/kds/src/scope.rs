@@ -205,9 +205,10 @@ impl SyncScope {
         let mut types: BTreeMap<KindName, Changes> = BTreeMap::new();
         for (before, after) in changes {
             let Changes { upserts, removals } = self.change(before, after);
-            let changed = after.map(Arc::as_ref).or(before);
-            if let Some(resource) = changed.filter(|_| !upserts.is_empty() || !removals.is_empty())
-            {
+            if upserts.is_empty() && removals.is_empty() {
+                continue;
+            }
+            if let Some(resource) = after.map(Arc::as_ref).or(before) {
                 let kind_changes = types.entry(resource.key.kind.clone()).or_default();
                 kind_changes.upserts.extend(upserts);
                 kind_changes.removals.extend(removals);
@@ -277,7 +278,13 @@ impl SyncScope {
         match self {
             Self::ToZone { variant, .. } => zone_public_key_name(key)
                 .or_else(|| user_public_key_name(key))
-                .or_else(|| mesh_public_key_name(key).filter(|_| *variant == Variant::Torii)),
+                .or_else(|| {
+                    if *variant == Variant::Torii {
+                        mesh_public_key_name(key)
+                    } else {
+                        None
+                    }
+                }),
             Self::ToGlobal { .. } => None,
         }
     }

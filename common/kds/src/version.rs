@@ -33,7 +33,10 @@ impl ResourceVersion {
 
     /// Parses the displayed form. Returns `None` for any other text.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (high, low) = text.split_at_checked(32).filter(|_| text.len() == 64)?;
+        if text.len() != 64 {
+            return None;
+        }
+        let (high, low) = text.split_at_checked(32)?;
         let mut bytes = [0; 32];
         for (half, text) in bytes.chunks_exact_mut(16).zip([high, low]) {
             half.copy_from_slice(&u128::from_str_radix(text, 16).ok()?.to_be_bytes());

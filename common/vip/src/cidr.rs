@@ -321,12 +321,14 @@ impl ActiveVipCidrs {
         let expires_at = now
             .checked_add(PREVIOUS_CIDR_GRACE_PERIOD)
             .unwrap_or(Timestamp::MAX);
-        for previous in self.0.iter().filter(|_| were_used) {
-            if next.networks().all(|network| network != previous.network) {
-                next.0.push(ActiveCidr {
-                    network: previous.network,
-                    until: previous.until.or(Some(expires_at)),
-                });
+        if were_used {
+            for previous in &self.0 {
+                if next.networks().all(|network| network != previous.network) {
+                    next.0.push(ActiveCidr {
+                        network: previous.network,
+                        until: previous.until.or(Some(expires_at)),
+                    });
+                }
             }
         }
         next.without_expired(now)

@@ -347,9 +347,9 @@ impl VipLeases {
             .leased_addresses(name)
             .filter(|address| allocator.manages(*address));
         for (address, lease) in managed.filter_map(|address| Some((address, self.get(address)?))) {
-            let (since, origin) = match active_origin.filter(|_| allocator.can_allocate(address)) {
-                Some(origin) => (None, origin),
-                None => (Some(lease.unused_since.unwrap_or(now)), &lease.origin),
+            let (since, origin) = match active_origin {
+                Some(origin) if allocator.can_allocate(address) => (None, origin),
+                _ => (Some(lease.unused_since.unwrap_or(now)), &lease.origin),
             };
             let mut next = VipLease {
                 name: lease.name.clone(),
@@ -357,9 +357,8 @@ impl VipLeases {
                 lingers: false,
                 origin: origin.clone(),
             };
-            let lingers_until = next.lingers_until();
-            next.lingers = lingers_until.is_some_and(|end| end > now);
-            let lingers_until = lingers_until.filter(|_| next.lingers);
+            let lingers_until = next.lingers_until().filter(|end| *end > now);
+            next.lingers = lingers_until.is_some();
             if let Some(end) = next.expires_at() {
                 if end <= now {
                     plan.changes.insert(address, None);

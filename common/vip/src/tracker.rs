@@ -157,7 +157,11 @@ impl VipTracker {
                 Some(_) => demand(&name, &self.leases),
                 None => VipDemand::NotNeeded,
             };
-            let active_origin = origin.filter(|_| demand == VipDemand::Needed);
+            let active_origin = if demand == VipDemand::Needed {
+                origin
+            } else {
+                None
+            };
             let changes_before = plan.changes.len();
             let requeue_at =
                 self.leases
@@ -168,7 +172,9 @@ impl VipTracker {
             };
             self.schedule
                 .set(&name, requeue_at.into_iter().chain(needed_at).min());
-            if let Some(origin) = active_origin.filter(|_| !self.leases.has_vip(allocator, &name)) {
+            if let Some(origin) = active_origin
+                && !self.leases.has_vip(allocator, &name)
+            {
                 missing_vip.push((name.clone(), origin));
             }
             if plan.changes.len() != changes_before {

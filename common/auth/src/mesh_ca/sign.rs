@@ -60,7 +60,10 @@ fn split_element(der: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
         (2, first)
     } else {
         let count = first - 0x80;
-        let bytes = der.get(2..2 + count).filter(|_| count <= 4)?;
+        if count > 4 {
+            return None;
+        }
+        let bytes = der.get(2..2 + count)?;
         let length = bytes
             .iter()
             .fold(0, |length, byte| length << 8 | usize::from(*byte));

@@ -133,15 +133,17 @@ impl AccessPolicy {
         let mut missing_roles = spec.roles;
         missing_roles.retain(|role| !self.roles.contains_key(role.as_str()));
         let has_subjects = !spec.subjects.is_empty();
-        for subject in spec.subjects.into_iter().filter(|_| !grants.is_empty()) {
-            let index = match subject.r#type {
-                SubjectType::User => &mut self.users,
-                SubjectType::Group => &mut self.groups,
-            };
-            index
-                .entry(subject.name)
-                .or_default()
-                .push(Arc::clone(&grants));
+        if !grants.is_empty() {
+            for subject in spec.subjects {
+                let index = match subject.r#type {
+                    SubjectType::User => &mut self.users,
+                    SubjectType::Group => &mut self.groups,
+                };
+                index
+                    .entry(subject.name)
+                    .or_default()
+                    .push(Arc::clone(&grants));
+            }
         }
         let binding = Binding {
             grants,

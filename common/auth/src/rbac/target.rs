@@ -126,9 +126,9 @@ impl<'a> Target<'a> {
             target.set_namespace(namespace::confining_namespace(kind, key, labels, spec));
         }
         // Such a resource can affect other namespaces, so a rule for its own does not allow it.
-        target.namespace = target
-            .namespace
-            .filter(|_| target.kind.is_some_and(KindEntry::is_safe_for_tenants));
+        if !target.kind.is_some_and(KindEntry::is_safe_for_tenants) {
+            target.namespace = None;
+        }
         target
     }
 

@@ -292,9 +292,10 @@ fn parse_san(name: &str) -> Result<SanType, TlsError> {
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '*'));
-    let dns = Ia5String::try_from(name).ok().filter(|_| is_valid);
-    dns.map(SanType::DnsName)
-        .ok_or_else(|| TlsError::Name(name.to_owned()))
+    match Ia5String::try_from(name) {
+        Ok(dns) if is_valid => Ok(SanType::DnsName(dns)),
+        _ => Err(TlsError::Name(name.to_owned())),
+    }
 }
 
 fn generate_error(error: rcgen::Error) -> TlsError {

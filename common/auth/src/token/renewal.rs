@@ -171,9 +171,17 @@ pub enum RenewalStep {
 /// a new stream would have. Verifies neither.
 pub fn next_step(in_use: &str, current: &str, now: Timestamp) -> RenewalStep {
     let until_due = |validity: Validity| due_at(&validity).duration_since(now);
-    let renewable = Validity::from_token(current).filter(|_| is_renewable(current));
+    let renewable = if is_renewable(current) {
+        Validity::from_token(current)
+    } else {
+        None
+    };
     // A working stream is kept until its token is due, even if the file has another one.
-    let replaced = Validity::from_token(in_use).filter(|_| in_use != current);
+    let replaced = if in_use == current {
+        None
+    } else {
+        Validity::from_token(in_use)
+    };
     if replaced.is_some_and(|validity| !until_due(validity).is_positive()) {
         return RenewalStep::Reconnect;
     }

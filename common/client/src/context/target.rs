@@ -70,11 +70,14 @@ impl ControlPlaneTarget {
         let dir = path.parent().map(Path::to_owned).unwrap_or_default();
         let bundle_digest = context.authorities.as_ref().map(TrustBundle::digest);
         let from_context = flags.ca_file.is_none() && flags.address.is_empty();
-        let origin = name.filter(|_| from_context).map(|context| ContextOrigin {
-            file: path,
-            context,
-            bundle_digest: bundle_digest.unwrap_or_default(),
-        });
+        let origin = match name {
+            Some(context) if from_context => Some(ContextOrigin {
+                file: path,
+                context,
+                bundle_digest: bundle_digest.unwrap_or_default(),
+            }),
+            _ => None,
+        };
         Ok(Self {
             origin,
             ..Self::merge(flags, &context, &dir, warnings)?

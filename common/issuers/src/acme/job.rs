@@ -319,8 +319,10 @@ impl Job {
     /// Returns the certificate in the Secret if it was ordered for this spec. It may lack names that failed.
     pub(super) fn current_certificate(&self) -> Option<IssuedCertificate> {
         let request_id = self.secret.as_ref()?.label(REQUEST_LABEL)?;
+        if request_id != self.spec.request_id() {
+            return None;
+        }
         self.stored_certificate()
-            .filter(|_| request_id == self.spec.request_id())
     }
 
     /// Returns whether the certificate and its Secret are still as they were when the job was made.

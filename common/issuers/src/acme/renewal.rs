@@ -150,10 +150,10 @@ pub(super) fn check_chain(
     now: Timestamp,
 ) -> Result<IssuedCertificate, &'static str> {
     const INVALID: &str = "is not a chain of at most 64 KiB in PEM format";
-    let issued = IssuedCertificate::parse(pem.as_bytes(), now);
-    let issued = issued
-        .filter(|_| pem.len() <= MAX_CHAIN_BYTES)
-        .ok_or(INVALID)?;
+    if pem.len() > MAX_CHAIN_BYTES {
+        return Err(INVALID);
+    }
+    let issued = IssuedCertificate::parse(pem.as_bytes(), now).ok_or(INVALID)?;
     let chain = certificates_from_pem(pem.as_bytes()).map_err(|_| INVALID)?;
     let (_, leaf) =
         X509Certificate::from_der(chain.first().ok_or(INVALID)?).map_err(|_| INVALID)?;

@@ -259,10 +259,10 @@ impl Receiver {
         });
         // A foreign peer replies to an unknown type with an empty response, which has no further
         // meaning.
-        let Some(checkpoint) = response
-            .checkpoint
-            .filter(|_| self.peer_type == Some(PeerType::Torii))
-        else {
+        if self.peer_type != Some(PeerType::Torii) {
+            return;
+        }
+        let Some(checkpoint) = response.checkpoint else {
             return;
         };
         self.open_batch.checkpoint = Some(checkpoint);
@@ -451,7 +451,10 @@ impl Receiver {
             .collect();
         let mut retry_postponed = false;
         for (type_name, keys) in &self.rejected {
-            let Some(nonce) = self.last_nonces.get(type_name).filter(|_| !keys.is_empty()) else {
+            if keys.is_empty() {
+                continue;
+            }
+            let Some(nonce) = self.last_nonces.get(type_name) else {
                 continue;
             };
             if unacknowledged.contains(type_name) {

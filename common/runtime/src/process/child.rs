@@ -83,11 +83,12 @@ impl Child {
 
     fn signal(&self, signal: Signal, send: impl Fn(Pid, Signal) -> rustix::io::Result<()>) {
         // Once the child is reaped, `id` returns `None` and another process may reuse its PID.
-        let Some(pid) = self.pid.filter(|_| self.child.id().is_some()) else {
-            return;
-        };
-        // An error means that the child has just exited.
-        let _ = send(pid, signal);
+        if let Some(pid) = self.pid
+            && self.child.id().is_some()
+        {
+            // An error means that the child has just exited.
+            let _ = send(pid, signal);
+        }
     }
 }
 

@@ -260,7 +260,7 @@ impl BenchCluster {
             }
         }
         reported.dedup();
-        Ok(leader.filter(|_| reported.len() == 1))
+        Ok(if reported.len() == 1 { leader } else { None })
     }
 
     /// Returns a running voter that is not the leader.

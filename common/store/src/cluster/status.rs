@@ -136,10 +136,13 @@ fn membership_from_metrics(
     // A removed leader still holds a vote for itself.
     let is_leader = metrics.state == ServerState::Leader;
     // Unlike `vote`, `current_leader` may not be on disk yet.
-    let leader = metrics
-        .current_leader
-        .filter(|leader| *leader == metrics.vote.leader_id.node_id)
-        .filter(|_| lost_leader != Some(metrics.vote));
+    let leader = if lost_leader == Some(metrics.vote) {
+        None
+    } else {
+        metrics
+            .current_leader
+            .filter(|leader| *leader == metrics.vote.leader_id.node_id)
+    };
     Membership {
         nodes: nodes.collect(),
         leader: leader.filter(|leader| *leader != local_id || is_leader),

@@ -129,8 +129,10 @@ fn push(samples: &mut VecDeque<Duration>, sample: Duration, limit: usize) {
 }
 
 fn fastest(pings: &VecDeque<Duration>) -> Option<Duration> {
-    let fastest = pings.iter().min().copied();
-    fastest.filter(|_| pings.len() == PINGS)
+    if pings.len() != PINGS {
+        return None;
+    }
+    pings.iter().min().copied()
 }
 
 #[cfg(test)]

@@ -136,13 +136,15 @@ impl Wal {
     /// # Errors
     /// After an error, the file must not be used again.
     pub(super) fn write(&mut self, contents: &[u8]) -> io::Result<FrameLocation> {
-        let segment = self.segment.filter(|_| self.fits(contents.len()));
-        let segment = segment.ok_or_else(|| {
-            let length = contents.len();
-            io::Error::other(format!(
-                "{length} bytes do not fit in the active WAL segment"
-            ))
-        })?;
+        let segment = match self.segment {
+            Some(segment) if self.fits(contents.len()) => segment,
+            _ => {
+                let length = contents.len();
+                return Err(io::Error::other(format!(
+                    "{length} bytes do not fit in the active WAL segment"
+                )));
+            }
+        };
         let frame = encode_record(self.next_frame, contents);
         let location = FrameLocation {
             number: self.next_frame,

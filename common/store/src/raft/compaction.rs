@@ -89,7 +89,9 @@ pub(crate) async fn run(raft: Raft, mut due: watch::Receiver<CompactionDue>) {
         if requested.snapshots != handled.snapshots && raft.trigger().snapshot().await.is_err() {
             return;
         }
-        if let Some(purge) = requested.purge.filter(|_| requested.purge != handled.purge) {
+        if requested.purge != handled.purge
+            && let Some(purge) = requested.purge
+        {
             let wait = raft.wait(None);
             let snapshot_taken = wait.metrics(
                 |metrics| metrics.snapshot.map(|last| last.index) >= Some(purge.snapshot_index),

@@ -64,7 +64,10 @@ impl HostnameSources {
         }
         let balanced = by_service.values().flat_map(|sources| {
             sources.iter().filter_map(|&source| {
-                let host = source.host.as_deref().filter(|_| source.ip().is_none())?;
+                if source.ip().is_some() {
+                    return None;
+                }
+                let host = source.host.as_deref()?;
                 let other = sources.iter().find(|other| other.host != source.host)?;
                 Some((&*source.name, host, other.provider()))
             })
@@ -98,7 +101,9 @@ impl ExternalSource {
             claim(&hostname, HTTP_PORT, declared),
         ];
         // An IP address needs no DNS record.
-        if let Some(host) = self.host.as_ref().filter(|_| self.ip().is_none()) {
+        if let Some(host) = &self.host
+            && self.ip().is_none()
+        {
             let implicit = ClaimOrder::Implicit(self.created, self.port);
             claims.push(claim(host, self.port, declared));
             claims.push(claim(host, HTTP_PORT, implicit));

@@ -58,10 +58,10 @@ impl HostnameSources {
             return;
         };
         for (index, listener) in listeners.into_iter().enumerate() {
-            let Some(port) = u16::try_from(listener.port)
-                .ok()
-                .filter(|_| listener.cross_mesh)
-            else {
+            if !listener.cross_mesh {
+                continue;
+            }
+            let Ok(port) = u16::try_from(listener.port) else {
                 continue;
             };
             // Merge the tags in the same way as gateways and ingresses do (mesh-traffic §5.1).

@@ -73,8 +73,10 @@ impl Responses {
 
     /// Returns the nodes to query: all other voters known to this node or to any responder.
     pub(super) fn voters(&self, local: &NodePosition) -> BTreeMap<u64, Peer> {
-        let no_membership = local.membership.log_id().is_none();
-        let contacts = self.contacts.clone().into_iter();
+        let mut all = BTreeMap::new();
+        if local.membership.log_id().is_none() {
+            all.extend(self.contacts.clone());
+        }
         let memberships = [&local.membership, self.newest_membership(local)];
         let voters = memberships.into_iter().flat_map(|membership| {
             let nodes = membership.membership();
@@ -82,8 +84,9 @@ impl Responses {
                 .voter_ids()
                 .filter_map(|id| Some((id, nodes.get_node(&id)?.clone())))
         });
-        let all = contacts.filter(|_| no_membership).chain(voters);
-        all.filter(|(id, _)| *id != self.local_id).collect()
+        all.extend(voters);
+        all.remove(&self.local_id);
+        all
     }
 
     /// Decides what the node may do. `local` must be read after the responses, so that an
