@@ -126,15 +126,16 @@ pub(crate) fn prepare_part(first: bool, resources: Vec<Resource>, view: &View) -
 /// Adds the Zones and revocations among the `current` resources to a part of a backup.
 fn merge_current(first: bool, resources: Vec<Resource>, current: &[&Resource]) -> Vec<Resource> {
     let is_zone = |resource: &&Resource| resource.key.kind.as_str() == Zone::DESCRIPTOR.name;
-    let zones = current.iter().copied().filter(is_zone).filter(|_| first);
+    let mut merged = Vec::new();
+    if first {
+        merged.extend(current.iter().copied().filter(is_zone).cloned());
+    }
     let lists = current
         .iter()
         .copied()
         .filter(|resource| is_revocation_list(resource));
-    zones
-        .cloned()
-        .chain(merge_revocations(first, resources, lists))
-        .collect()
+    merged.extend(merge_revocations(first, resources, lists));
+    merged
 }
 
 /// Adds the current token revocations to a part of a backup, so that a restore does not make a

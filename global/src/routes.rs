@@ -204,6 +204,9 @@ impl GlobalRouteState {
     /// Collects the expiring credentials of the cluster, the zones and the meshes.
     fn expiring_credentials(&self, zones: &[document::ReportedZone]) -> Vec<ExpiringCredential> {
         let zone_tokens = zones.iter().filter_map(|zone| {
+            if zone.connected != Some(true) {
+                return None;
+            }
             let remedy = format!(
                 "it has not been renewed. Run `torii generate zone-token --zone {}` and write the output to the zone's token file",
                 zone.name
@@ -212,7 +215,7 @@ impl GlobalRouteState {
                 kind: CredentialKind::ZoneToken,
                 owner: format!("Zone {}", zone.name),
                 resource: Some(ResourceKey::of::<Zone>("", &zone.name)),
-                validity: zone.token.filter(|_| zone.connected == Some(true))?,
+                validity: zone.token?,
                 remedy,
             })
         });
@@ -254,7 +257,7 @@ impl GlobalRouteState {
             read_problem(&self.store)
         );
         // A missing leader is reported once, through the consistency check.
-        let reads = reads.filter(|_| inconsistent.is_ok());
+        let reads = if inconsistent.is_ok() { reads } else { None };
         let unreachable = unreachable.as_deref().ok();
         let mut problems = to_node_problems(inconsistent, unreachable.unwrap_or_default());
         problems.extend(reads);

@@ -34,9 +34,10 @@ impl ZoneAllowlist {
                 Some((zone, cidr)) => (zone, parse_cidr(cidr).map(|cidr| vec![cidr])),
                 None => (value.as_str(), Some(LOOPBACK.to_vec())),
             };
-            let cidrs = cidrs
-                .filter(|_| !zone.is_empty())
-                .ok_or_else(|| UnauthenticatedZoneError(value.clone()))?;
+            let cidrs = match cidrs {
+                Some(cidrs) if !zone.is_empty() => cidrs,
+                _ => return Err(UnauthenticatedZoneError(value.clone())),
+            };
             zones.entry(zone.to_owned()).or_default().extend(cidrs);
         }
         Ok(Self(zones))

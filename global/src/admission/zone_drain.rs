@@ -49,7 +49,10 @@ pub(super) fn check(
     let was_drained = write
         .stored
         .is_some_and(|old| drain_of(&old.spec).is_some());
-    let Some(drain) = drain_of(&write.resource.spec).filter(|_| !was_drained) else {
+    if was_drained {
+        return Ok(Vec::new());
+    }
+    let Some(drain) = drain_of(&write.resource.spec) else {
         return Ok(Vec::new());
     };
     let name = write.resource.key.name.as_str();

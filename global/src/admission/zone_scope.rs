@@ -198,11 +198,11 @@ fn dependent_dataplanes<'a>(
         let zone = after
             .stored(key)
             .and_then(|stored| stored.label(label::ZONE));
-        if let Some(zone) = zone.filter(|_| {
-            consumers
+        if let Some(zone) = zone
+            && consumers
                 .iter()
                 .any(|consumers| is_consumer(consumers, spec))
-        }) {
+        {
             dependent_dataplanes
                 .entry(zone)
                 .or_default()

@@ -86,8 +86,11 @@ fn assume_trusted_proposal(
     view: &View,
     assume_trusted: &[String],
 ) -> Result<Option<Proposal>, Problem> {
+    if assume_trusted.is_empty() {
+        return Ok(None);
+    }
     let rotation = ca_state::load(view).filter(|rotation| rotation.phase == CaRotationPhase::Trust);
-    let Some(rotation) = rotation.filter(|_| !assume_trusted.is_empty()) else {
+    let Some(rotation) = rotation else {
         return Ok(None);
     };
     let zones = shared.all_zones(view);
@@ -156,7 +159,7 @@ async fn ack_trust_bundle(
     let rotation =
         ca_state::load(&view).filter(|rotation| rotation.phase == CaRotationPhase::Trust);
     let is_current = rotation.is_some_and(|rotation| rotation.trust_bundle.digest() == digest);
-    if let Some(token) = request.principal.token_id().filter(|_| is_current) {
+    if is_current && let Some(token) = request.principal.token_id() {
         let (metadata_key, value) = plan::user_ack(token, &digest);
         if view.metadata_value(&metadata_key) != Some(&value) {
             let proposal = Proposal {

@@ -80,7 +80,7 @@ impl SharedStatus {
             // cannot clear it afterward.
             let token = connection.token;
             let is_newest = aggregate.record_connect(zone, connection);
-            if let Some(token) = token.filter(|_| is_newest) {
+            if is_newest && let Some(token) = token {
                 expiry::record_zone_token(zone, &token);
             }
             is_newest

@@ -92,8 +92,10 @@ impl DeletedMeshes {
 
 /// Returns the zone that a resource was synced from.
 fn origin_zone(resource: &Resource) -> Option<&str> {
-    let from_zone = resource.label(label::ORIGIN) == Some("zone");
-    resource.label(label::ZONE).filter(|_| from_zone)
+    if resource.label(label::ORIGIN) != Some("zone") {
+        return None;
+    }
+    resource.label(label::ZONE)
 }
 
 #[cfg(test)]

@@ -104,8 +104,10 @@ impl Summary {
         for target in edge::targets(&object.resource) {
             let is_used =
                 target.is_kuma() && !target.is_forbidden && self.placement.has_target(&target.key);
-            let placed = self.placement.ancestor(&mesh_gateways(&target.key.mesh));
-            let Some(placed) = placed.filter(|_| is_used) else {
+            if !is_used {
+                continue;
+            }
+            let Some(placed) = self.placement.ancestor(&mesh_gateways(&target.key.mesh)) else {
                 continue;
             };
             for (name, zone) in &self.zones {
