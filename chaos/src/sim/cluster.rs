@@ -242,9 +242,10 @@ impl SimCluster {
         let healthy = |node: &SimNode| !node.disk_corrupted && !node.rollback_check_pending;
         let present: BTreeSet<u64> = self.nodes.iter().map(|node| node.member.id).collect();
         let all_present = |voters: &Vec<u64>| voters.iter().all(|id| present.contains(id));
-        self.current_voters()
-            .filter(all_present)
-            .filter(|_| self.nodes.iter().all(healthy))
+        if !self.nodes.iter().all(healthy) {
+            return None;
+        }
+        self.current_voters().filter(all_present)
     }
 
     /// Restores a node's disks from an old image and restarts the node.

@@ -229,11 +229,8 @@ fn wait_for_leader(cluster: &mut SimCluster) -> Result<usize, String> {
             .iter()
             .all(|node| node.handle.acknowledged_writes() > 0);
         let is_leader = |node: &SimNode| node.probe().is_some_and(|probe| probe.is_leader);
-        if let Some(leader) = cluster
-            .nodes
-            .iter()
-            .position(is_leader)
-            .filter(|_| all_serving)
+        if let Some(leader) = cluster.nodes.iter().position(is_leader)
+            && all_serving
         {
             return Ok(leader);
         }

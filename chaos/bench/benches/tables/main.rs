@@ -172,7 +172,9 @@ fn measure(
         cpu += proc_stats::cpu_seconds(envoy.child.id())? - before;
     }
     let unexpected = probe.counts().1 - unexpected;
-    if let Some(response) = probe.last_unexpected().filter(|_| unexpected > 0) {
+    if unexpected > 0
+        && let Some(response) = probe.last_unexpected()
+    {
         println!("last unexpected response: {response:?}");
     }
     latencies.sort_unstable();
