@@ -29,7 +29,7 @@ const CLUSTER_EXPORT: &str =
     "export the objects of its cluster with `kubectl get`, as the guide shows";
 
 /// Returns why the zone with this export cannot be taken over, with one line for each reason.
-pub fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
+pub fn refusal_reasons(documents: &[KumaDocument], zone: &str) -> Vec<String> {
     let of_kind = |kind: &'static str| {
         documents
             .iter()
@@ -76,7 +76,7 @@ pub fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
     reasons.extend(vips::collect(documents).err());
     if is_cluster {
         for object in documents {
-            if let Some(reason) = kubernetes::obstacle(object, zone) {
+            if let Some(reason) = kubernetes::refusal_reason(object, zone) {
                 reasons.push(format!("{}: {reason}", object.key));
             }
         }
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn unsafe_and_incomplete_exports_are_refused() {
         let check = |export: &str| {
-            obstacles(
+            refusal_reasons(
                 &parse_export("e.yaml", export, "kuma-system").unwrap(),
                 "east",
             )

@@ -1,4 +1,4 @@
-//! A gateway keeps serving through what happens to a site that nobody attends to: restarts without
+//! A gateway keeps serving through what happens to an unattended site: restarts without
 //! a control plane, expiring tokens, upgrades and overload.
 
 mod certificates;

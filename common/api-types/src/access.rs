@@ -67,7 +67,7 @@ pub struct AccessCheckQuery {
     /// The mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh: Option<String>,
-    /// The name. Without `hostnames`, a stored resource that the caller may read is judged as it is.
+    /// The name. Without `hostnames`, a stored resource that the caller may read is evaluated as it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The namespace.

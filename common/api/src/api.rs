@@ -138,7 +138,7 @@ pub struct Api {
     pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
     pub admission_hooks: Arc<dyn AdmissionHooks>,
-    /// Finds who uses a signing key before it is removed. `None` if nobody connects to this server.
+    /// Finds who uses a signing key before it is removed. `None` if no client connects to this server.
     pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
     /// The providers for single sign-on.
     pub(crate) oidc_providers: OidcProviders,

@@ -264,7 +264,7 @@ impl StatusEvaluator {
     }
 
     /// Evaluates now and after each change, and yields the results of `read` that are not `None`.
-    /// Changes are collected for `delay`. There is no queue, so a slow reader holds up nobody.
+    /// Changes are collected for `delay`. There is no queue, so a slow reader delays no other.
     fn watch<T, F>(self, store: Store, delay: Duration, read: F) -> impl Stream<Item = T>
     where
         T: Send + 'static,

@@ -210,7 +210,7 @@ enum PrivateMaterial {
 /// [`SigningKey::generate`] or [`SigningKey::generate_ed25519`].
 pub type KeyGenerator = fn() -> Result<SigningKey, KeyError>;
 
-/// The threads that [`SigningKey::prepare`] has started, and whose keys nobody has taken yet.
+/// The threads that [`SigningKey::prepare`] has started, and whose keys have not been taken yet.
 static PREPARED: Mutex<Vec<JoinHandle<Result<SigningKey, KeyError>>>> = Mutex::new(Vec::new());
 
 impl SigningKey {

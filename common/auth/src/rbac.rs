@@ -4,7 +4,7 @@
 //! Access is denied by default. Anonymous callers have no permissions, even on loopback.
 //!
 //! What a user may do comes from the roles and bindings in an [`AccessPolicy`] (decision 029).
-//! [`Permissions::check`] admits a request to a route, and [`Permissions::decide`] judges each
+//! [`Permissions::check`] admits a request to a route, and [`Permissions::decide`] evaluates each
 //! [`Target`] that the request then acts on.
 
 mod grant;

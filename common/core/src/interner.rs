@@ -11,7 +11,7 @@ use std::sync::Arc;
 )]
 type Values<T> = std::collections::HashSet<Arc<T>>;
 
-/// Returns the same `Arc` for equal values. It forgets the values that nobody else holds whenever it
+/// Returns the same `Arc` for equal values. It forgets the values that have no other reference whenever it
 /// has doubled in size, so the cost is constant for each value.
 #[derive(Debug)]
 pub struct Interner<T: ?Sized> {

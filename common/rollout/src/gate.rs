@@ -1,4 +1,4 @@
-//! The health gate, which judges a candidate in one zone, second by second (decision 049).
+//! The health gate, which evaluates a candidate in one zone, second by second (decision 049).
 //!
 //! Real errors come in bursts, so no threshold tells a bad change from a scanner or a backend restart.
 //! The gate rolls back on every alarm, and fails the change only if the errors return with it twice.
@@ -22,7 +22,7 @@ use scope::{REQUEST_SIGNALS, ScopeHistory};
 /// The lengths of time in which the gate looks for an alarm, in seconds.
 const WINDOWS: [u64; 4] = [2, 10, 60, MAX_WINDOW];
 const MAX_WINDOW: u64 = 300;
-/// The window in which the control is judged.
+/// The window in which the control is evaluated.
 const CONTROL_WINDOW: u64 = 10;
 /// The requests with a signal that an alarm needs, and the expected ones that `silent` needs.
 const MIN_COUNT: f64 = 5.0;
@@ -142,7 +142,7 @@ pub struct HealthGate {
     stage: StageProgress,
 }
 
-/// Returns whether a signal is judged in a scope.
+/// Returns whether a signal is evaluated in a scope.
 fn applies(signal: Signal, scope: &GateScope) -> bool {
     match scope.part {
         Some(ScopePart::Handshakes(_)) => signal == Signal::Handshakes,
@@ -247,7 +247,7 @@ impl HealthGate {
         (self.mode, self.elapsed, self.control_alarm_seconds) = (mode, 0, 0);
     }
 
-    /// Judges the next second.
+    /// Evaluates the next second.
     pub fn record(&mut self, input: GateInput) {
         self.elapsed += 1;
         if let Mode::Measuring(seconds) = &mut self.mode {
@@ -258,11 +258,11 @@ impl HealthGate {
         }
         self.add_second(&input);
         match self.mode.clone() {
-            Mode::Serving(last) => self.judge_candidate(last, &input),
+            Mode::Serving(last) => self.evaluate_candidate(last, &input),
             Mode::RolledBack(alarm) if alarm.evidence.signal == Signal::Lost => {
                 self.await_canaries(alarm, &input)
             }
-            Mode::RolledBack(alarm) => self.judge_rollback(alarm),
+            Mode::RolledBack(alarm) => self.evaluate_rollback(alarm),
             Mode::Measuring(_) | Mode::Inconclusive(..) | Mode::Failed(_) => {}
         }
     }
@@ -279,7 +279,7 @@ impl HealthGate {
         })
     }
 
-    fn judge_candidate(&mut self, mut last: Option<Alarm>, input: &GateInput) {
+    fn evaluate_candidate(&mut self, mut last: Option<Alarm>, input: &GateInput) {
         last.take_if(|alarm| !self.is_on_trial(alarm));
         if let Some(mut alarm) = self.find_alarm(last.as_ref()) {
             if let Some(evidence) = self.narrow(&alarm.evidence) {
@@ -343,7 +343,7 @@ impl HealthGate {
         }
     }
 
-    fn judge_rollback(&mut self, alarm: Alarm) {
+    fn evaluate_rollback(&mut self, alarm: Alarm) {
         let quiet = alarm.evidence.window_seconds.max(MIN_QUIET);
         let recent = self
             .scopes

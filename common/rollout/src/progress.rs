@@ -349,7 +349,7 @@ impl Rollout {
         self.status.zones = kept.collect();
     }
 
-    /// Returns whether `promote` would now end a stage that the health gate is still judging.
+    /// Returns whether `promote` would now end a stage that the health gate is still evaluating.
     pub fn is_awaiting_verdict(&self) -> bool {
         // A stage with `pause` is `Progressing` until the next step.
         let stage = self.strategy.stages.get(self.status.stage);

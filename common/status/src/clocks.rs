@@ -24,7 +24,7 @@ pub struct ClockSkew {
 }
 
 impl ClockSkew {
-    /// Judges a clock that is `offset_ms` milliseconds ahead of another, or behind if that is negative.
+    /// Evaluates a clock that is `offset_ms` milliseconds ahead of another, or behind if that is negative.
     pub fn from_offset(offset_ms: i64) -> Option<Self> {
         let (_, size) = SIZES
             .into_iter()
@@ -45,7 +45,7 @@ impl ClockSkew {
     }
 }
 
-/// Judges a clock by the times in another host's heartbeats, whose delay is unknown.
+/// Evaluates a clock by the times in another host's heartbeats, whose delay is unknown.
 #[derive(Debug, Default)]
 pub struct SkewDetector {
     skewed_since: Option<Duration>,

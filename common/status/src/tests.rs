@@ -258,7 +258,7 @@ impl Reports {
         status_of(&mut self.track([resource]), resource)
     }
 
-    fn judge(&self, change: &Change) -> PropagationStatus {
+    fn propagation(&self, change: &Change) -> PropagationStatus {
         change.evaluate(&self.evidence(), &[], |_| true)
     }
 
@@ -275,8 +275,8 @@ impl Reports {
         )
     }
 
-    /// Judges an update that leaves the reports as they were.
+    /// Evaluates an update that leaves the reports as they were.
     fn wait_for(&self, resource: &Resource) -> PropagationStatus {
-        self.judge(&self.write(&[(resource, WriteKind::Changed)]))
+        self.propagation(&self.write(&[(resource, WriteKind::Changed)]))
     }
 }

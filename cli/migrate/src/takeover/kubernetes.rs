@@ -33,7 +33,7 @@ pub fn is_cluster_export(documents: &[KumaDocument]) -> bool {
 }
 
 /// Returns why `torii-kube` cannot continue with an object as Kuma did.
-pub(super) fn obstacle(object: &KumaDocument, zone: &str) -> Option<String> {
+pub(super) fn refusal_reason(object: &KumaDocument, zone: &str) -> Option<String> {
     let namespace = text(&object.value["metadata"]["namespace"]);
     // Without these, a load balancer only loses its preference.
     if ownership::is_configuration(object)
@@ -71,7 +71,7 @@ pub(super) fn obstacle(object: &KumaDocument, zone: &str) -> Option<String> {
         );
     }
     if object.kind() == "Dataplane" {
-        return proxy_obstacle(object, namespace);
+        return proxy_refusal_reason(object, namespace);
     }
     if let Some(kind) = object.kind().strip_suffix("Insight") {
         let metadata = &object
@@ -96,7 +96,7 @@ pub(super) fn obstacle(object: &KumaDocument, zone: &str) -> Option<String> {
     Some(format!("Torii would reject it: {rejection}"))
 }
 
-fn proxy_obstacle(dataplane: &KumaDocument, namespace: &str) -> Option<String> {
+fn proxy_refusal_reason(dataplane: &KumaDocument, namespace: &str) -> Option<String> {
     let networking = &dataplane.spec()["networking"];
     let gateway = &networking["gateway"];
     if gateway["type"] == "BUILTIN" {
@@ -239,7 +239,7 @@ impl UnsyncedObjects {
 mod tests {
     use super::*;
     use crate::source::parse_export;
-    use crate::takeover::obstacles;
+    use crate::takeover::refusal_reasons;
 
     const EXPORT: &str = "\
 {apiVersion: kuma.io/v1alpha1, kind: Zone, metadata: {name: east, uid: a}}
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn objects_that_would_not_keep_working_are_refused() {
         let check = |export: &str| {
-            obstacles(
+            refusal_reasons(
                 &parse_export("e", export, SYSTEM_NAMESPACE).unwrap(),
                 "east",
             )

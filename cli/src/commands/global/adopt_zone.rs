@@ -78,7 +78,7 @@ impl AdoptZone {
         terminal: Terminal,
     ) -> Result<(), Failure> {
         let mut review = client.review_zone(zone).await?;
-        let obstacle = if review.held {
+        let refusal_reason = if review.held {
             self.compare(client, &mut review).await?
         } else {
             None
@@ -88,10 +88,10 @@ impl AdoptZone {
             OutputFormat::Table => {}
             format => print_document(&review, format)?,
         }
-        let note = match obstacle {
+        let note = match refusal_reason {
             _ if !review.held => format!("zone {zone} is not held"),
-            Some(obstacle) if !self.force => {
-                let message = format!("zone {zone} is still held. {obstacle}");
+            Some(refusal_reason) if !self.force => {
+                let message = format!("zone {zone} is still held. {refusal_reason}");
                 if self.accept {
                     return Err(Failure::Other(message));
                 }
@@ -122,12 +122,12 @@ impl AdoptZone {
         };
         let stored = list_stored(client, &Mode::Global).await?;
         let losses = losses::find(&documents, &stored, &self.kuma.system_namespace);
-        let obstacle = (!losses.is_empty()).then_some(
+        let refusal_reason = (!losses.is_empty()).then_some(
             "Torii's resources differ from Kuma's: import them with `torii migrate`, or pass --accept --force if that is intended",
         );
         review.changes.extend(losses);
         review.unknown.clear();
-        Ok(obstacle)
+        Ok(refusal_reason)
     }
 }
 

@@ -79,7 +79,7 @@ pub(super) struct TakeOverZone {
 impl TakeOverZone {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let documents = read_exports(std::slice::from_ref(&self.file), SYSTEM_NAMESPACE, terminal)?;
-        self.refuse(&takeover::obstacles(&documents, &self.zone))?;
+        self.refuse(&takeover::refusal_reasons(&documents, &self.zone))?;
         let options = ImportOptions {
             mode: Mode::Zone(self.zone.clone()),
             kuma_zone: None,

@@ -156,7 +156,7 @@ impl LocalCertificates {
             .map_err(|error| failure(&error))?
             .issue(subject, names.iter().copied(), LOCAL_VALIDITY, clock::now())
             .map_err(|error| failure(&error))?;
-        // Serving goes on if nobody reads the output.
+        // Serving goes on if the output is closed.
         let _ = print(&format!(
             "Clients of {} must trust the local CA in {}",
             names.join(", "),

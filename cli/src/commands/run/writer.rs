@@ -214,7 +214,7 @@ fn requires_rollout(error: &ClientError) -> bool {
 fn print_changes(applied: &BatchResponse) {
     for change in &applied.outcomes {
         if change.outcome != Outcome::Unchanged {
-            // Serving goes on if nobody reads the output.
+            // Serving goes on if the output is closed.
             let _ = print(&change.to_string());
         }
     }

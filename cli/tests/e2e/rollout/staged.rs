@@ -91,9 +91,9 @@ async fn kuma_zone_and_proxy_without_counters_are_named_and_not_counted() {
                     .iter()
                     .any(|entry| entry.zone == zone && entry.state == state)
             };
-            let is_judged = has("west", RolloutZoneState::Passed)
+            let is_evaluated = has("west", RolloutZoneState::Passed)
                 && has("north", RolloutZoneState::InsufficientTraffic);
-            if is_judged && status.phase == RolloutPhase::Paused {
+            if is_evaluated && status.phase == RolloutPhase::Paused {
                 Ok(status)
             } else {
                 Err(format!("{status:?}"))

@@ -142,7 +142,7 @@ impl From<Expectation> for String {
     }
 }
 
-/// The requests of a gateway that the health gate judges together.
+/// The requests of a gateway that the health gate evaluates together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct GateScope {
     /// The gateway.
@@ -155,7 +155,7 @@ pub struct GateScope {
     pub part: Option<ScopePart>,
 }
 
-/// A part of a gateway that is judged by itself.
+/// A part of a gateway that is evaluated by itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ScopePart {

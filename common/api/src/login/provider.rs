@@ -38,7 +38,7 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How far the provider's clock may be ahead.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
-/// The asymmetric algorithms. With the others, whoever knows the client secret could sign a token.
+/// The asymmetric algorithms. With the others, anyone who knows the client secret could sign a token.
 const ALGORITHMS: [CoreJwsSigningAlgorithm; 9] = [
     CoreJwsSigningAlgorithm::RsaSsaPkcs1V15Sha256,
     CoreJwsSigningAlgorithm::RsaSsaPkcs1V15Sha384,

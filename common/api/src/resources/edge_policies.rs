@@ -84,7 +84,7 @@ pub(crate) fn admit(
         resource.labels.insert(TENANT, "true");
     }
     // A reader must learn nothing about a Secret. The rejection of a cluster's object would reach
-    // nobody, and would leave the previous credentials in use.
+    // no user, and would leave the previous credentials in use.
     if author == Author::Reader || is_from_cluster(&resource.labels) {
         return Ok(());
     }

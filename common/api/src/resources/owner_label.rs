@@ -209,7 +209,7 @@ pub(crate) fn owner_of(labels: &Labels) -> Option<&str> {
 }
 
 /// Returns whether a controller or a proxy wrote the resource. The owner label then means nothing,
-/// because whoever writes the Kubernetes object or runs the proxy can choose it.
+/// because anyone who writes the Kubernetes object or runs the proxy can choose it.
 fn is_generated(labels: &Labels) -> bool {
     labels.iter().any(|(key, value)| match key {
         label::CLUSTER | label::REGISTERED | gateway_api::label::GENERATION => true,

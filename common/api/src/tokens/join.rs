@@ -30,7 +30,7 @@ const MAX_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// State of a join token with respect to one key, which identifies the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinTokenState {
-    /// Nobody has redeemed the token.
+    /// The token has not been redeemed.
     Unused,
     /// This key has redeemed the token. It may repeat that, because the response may have been lost.
     Redeemed,

@@ -165,7 +165,7 @@ impl<'a> Target<'a> {
         self.kind.map_or("", |kind| kind.descriptor.name)
     }
 
-    /// Returns whether nobody may act on the target.
+    /// Returns whether no caller may act on the target.
     pub(super) fn is_internal(&self) -> bool {
         self.kinds == 0
             || self
@@ -174,7 +174,7 @@ impl<'a> Target<'a> {
     }
 
     /// Returns whether the target is a key that signs tokens or certificates, or is stored with such
-    /// keys. Whoever reads or replaces one can be anyone.
+    /// keys. A caller who reads or replaces one can assume any identity.
     pub(super) fn is_signing_key(&self) -> bool {
         match (self.kind_name(), self.name) {
             ("GlobalSecret", _) => true,

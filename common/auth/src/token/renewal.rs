@@ -3,7 +3,7 @@
 //! A successor is the same token with `iat` and `exp` moved forward in steps of half of its lifetime.
 //! It has the same ID and depends on the same signing key, so whatever revokes the original also
 //! revokes it. Nothing is stored. The global control plane renews the token of a zone, and a zone
-//! renews those of its proxies, whoever issued them.
+//! renews those of its proxies, regardless of their issuer.
 
 use std::time::Duration;
 

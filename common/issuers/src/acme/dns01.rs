@@ -215,7 +215,7 @@ impl DnsSolver {
         };
         let url = values::secure_url(&format!("{}/{path}", spec.url.trim_end_matches('/')))
             .map_err(|cause| Failure::of_field(FIELD, cause))?;
-        // Whoever owns a domain chooses the target of its CNAME, which a webhook may pass to a program.
+        // The owner of a domain chooses the target of its CNAME, which a webhook may pass to a program.
         let fqdn = record.name.to_ascii();
         if fqdn.starts_with('-')
             || !fqdn

@@ -166,8 +166,8 @@ impl JobIndex {
         let target = &certificate.secret;
         let oldest = self
             .users_of(target)
-            .filter_map(|rival| self.certificates.get(rival))
-            .min_by_key(|rival| (rival.meta.created, rival.resource.created.revision))?;
+            .filter_map(|other| self.certificates.get(other))
+            .min_by_key(|other| (other.meta.created, other.resource.created.revision))?;
         let writer = &oldest.meta.name;
         let stored = view.get(target);
         let is_foreign = stored

@@ -345,12 +345,12 @@ mod tests {
                 .unwrap()
                 .0
         };
-        let rival = json!({"dnsNames": ["a.test"], "secretName": "tls", "acceptTerms": true});
+        let other = json!({"dnsNames": ["a.test"], "secretName": "tls", "acceptTerms": true});
         let objects = [
             owner("Gateway", "edge.bank", &[], "c.test"),
             owner("ListenerSet", "a.shop", &[], "a.test"),
             owner("ListenerSet", "b.shop", &[], "b.test"),
-            object(CERTIFICATE, "rival.shop", &[], &rival),
+            object(CERTIFICATE, "rival.shop", &[], &other),
         ];
         let mut backlog = Backlog::default();
         let mut view = View::default();

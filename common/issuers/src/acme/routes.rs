@@ -239,7 +239,7 @@ pub(super) fn certificates(
                 continue;
             };
             let (template, labels) = &templates[&secret];
-            let rivals = &ports[&(&parent.gateway, listener.port)];
+            let on_same_port = &ports[&(&parent.gateway, listener.port)];
             let limit = template
                 .max_hostnames_per_namespace
                 .unwrap_or(DEFAULT_MAX_HOSTNAMES);
@@ -252,7 +252,7 @@ pub(super) fn certificates(
                 };
                 let name = NamespacedName::new(&parent.namespace, &spec.written_secret());
                 if found.contains_key(&name)
-                    || best_match(hostname, rivals) != Some(hostname_of(listener))
+                    || best_match(hostname, on_same_port) != Some(hostname_of(listener))
                 {
                     continue;
                 }

@@ -439,7 +439,7 @@ pub struct IssuerMetadata {
 }
 
 impl IssuerMetadata {
-    /// Stands in for an issuer that nobody has asked, in a configuration that no proxy gets.
+    /// Stands in for an issuer that was not queried, in a configuration that no proxy gets.
     pub fn placeholder(issuer: &str) -> Self {
         Self {
             issuer: issuer.to_owned(),

@@ -1,4 +1,4 @@
-//! The edge policies that shape responses and routes, and restrict nobody.
+//! The edge policies that shape responses and routes, and do not restrict access.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 //!
 //! An object that a user writes gets the defaults and rules of its CRD. An object from an API server
 //! is stored as it is, because its CRD may be newer than this version, and because a rejection would
-//! reach nobody. The resolver reports its problems in its status instead.
+//! reach no user. The resolver reports its problems in its status instead.
 
 use serde_json::Value;
 

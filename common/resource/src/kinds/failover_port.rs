@@ -40,7 +40,7 @@ impl JsonKind for FailoverPort {
 
     const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor = Descriptor {
-        // Whoever could write one would decide where the requests of other zones go.
+        // Anyone who could write one would decide where the requests of other zones go.
         access: Access::Internal,
         namespaced: false,
         ..Descriptor::json(

@@ -1,4 +1,4 @@
-//! Judges canaries by the zones that fail over to them.
+//! Evaluates canaries by the zones that fail over to them.
 //!
 //! A failover port passes connections on, so only the sending zone counts their requests. A canary can keep
 //! those from reaching a backend, but cannot change a response. The sending zone reports its errors, and the

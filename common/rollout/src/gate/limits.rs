@@ -42,7 +42,7 @@ pub(super) fn has_alarm(history: &ScopeHistory, signal: Signal, window: u64, is_
     exceeds(canary, canary.baseline()) && (!needs_control || exceeds(canary, control()))
 }
 
-/// Judges one of `parts` rules and hostnames. Its reference may have only a few requests too, so this is a
+/// Evaluates one of `parts` rules and hostnames. Its reference may have only a few requests too, so this is a
 /// G-test of two samples. The limit has a Bonferroni correction: more parts raise no more false alarms.
 pub(super) fn has_part_alarm(
     history: &ScopeHistory,

@@ -1,4 +1,4 @@
-//! Judges a change in a Kuma zone, which acknowledges resources but reports no revisions of proxies.
+//! Evaluates a change in a Kuma zone, which acknowledges resources but reports no revisions of proxies.
 
 use torii_api_types::status::{ProblemCode, ReportedProblem, ReportedZone, ZoneKind};
 

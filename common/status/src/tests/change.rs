@@ -73,7 +73,7 @@ fn policy_or_secret_needs_only_proxies_that_it_selects() {
         ),
     ] {
         let reports = Reports::new([east_with_proxy(proxy)]);
-        let status = reports.judge(&reports.write(&[(&parse(yaml), write)]));
+        let status = reports.propagation(&reports.write(&[(&parse(yaml), write)]));
         assert_eq!(status.done, done, "{yaml}: {status:?}");
     }
 }
@@ -83,14 +83,14 @@ fn new_rejection_fails_change_even_on_unselected_proxy() {
     let rejected = |proxy| Reports::new([east_with_proxy(proxy)]);
     let write = |resource: &Resource| Reports::new([east()]).write(&[(resource, Changed)]);
     for route in &routes() {
-        let status = rejected(gateway("edge", "b", Rejected)).judge(&write(route));
+        let status = rejected(gateway("edge", "b", Rejected)).propagation(&write(route));
         assert!(
             status.rejected && status.settled && !status.done,
             "{status:?}"
         );
     }
     let status =
-        rejected(sidecar("cart", "default/cart", Rejected)).judge(&write(&parse(PERMISSION)));
+        rejected(sidecar("cart", "default/cart", Rejected)).propagation(&write(&parse(PERMISSION)));
     assert_eq!(status.state, ServedState::NotServed);
 }
 
@@ -192,7 +192,7 @@ fn older_error_of_other_listener_is_warning_unless_nothing_changed() {
         };
         let reports = Reports::new([east_with_problem(problem)]);
         let with_gateway =
-            |write| reports.judge(&reports.write(&[(resource, write), (edge, Unchanged)]));
+            |write| reports.propagation(&reports.write(&[(resource, write), (edge, Unchanged)]));
         for status in [reports.wait_for(resource), with_gateway(Changed)] {
             assert!(status.done, "{}: {status:?}", resource.key);
             assert_eq!(
@@ -220,7 +220,7 @@ fn new_error_in_other_resource_fails_change_that_can_cause_it() {
     ] {
         let change = Reports::new([east()]).write(&[write]);
         let after = Reports::new([east_with_problem(error(code, &cart))]);
-        let status = after.judge(&change);
+        let status = after.propagation(&change);
         assert_eq!(
             (status.done, status.problems.len()),
             (done, 1),
@@ -309,7 +309,7 @@ fn zone_state_decides_between_skipping_waiting_and_failing() {
             Reports::new([east(), after]),
         );
         for route in &routes() {
-            let status = after.judge(&before.write(&[(route, Changed)]));
+            let status = after.propagation(&before.write(&[(route, Changed)]));
             let lines = lines(&status);
             assert!(
                 matches!(&lines[..], [line] if line.starts_with(expected)),
@@ -330,7 +330,11 @@ fn disconnected_zone_without_targeted_gateway_is_skipped() {
     west.proxies.clear();
     let reports = Reports::new([east(), west]);
     for route in &routes() {
-        assert!(reports.judge(&reports.write(&[(route, Changed)])).done);
+        assert!(
+            reports
+                .propagation(&reports.write(&[(route, Changed)]))
+                .done
+        );
     }
 }
 
@@ -345,7 +349,7 @@ fn require_all_zones_fails_instead_of_skipping() {
             let states = [false, true].map(|required| {
                 let resources = vec![(reports.scope(route), Changed)];
                 reports
-                    .judge(&Change::new(REVISION, resources, None, required))
+                    .propagation(&Change::new(REVISION, resources, None, required))
                     .state
             });
             assert_eq!(states, [by_default, ServedState::Unknown]);
@@ -385,7 +389,8 @@ fn revision_without_resources_needs_every_proxy_of_connected_zones() {
         (vec![kuma_west()], true),
         (Vec::new(), false),
     ] {
-        let status = Reports::new(zones).judge(&Change::new(REVISION, Vec::new(), None, false));
+        let status =
+            Reports::new(zones).propagation(&Change::new(REVISION, Vec::new(), None, false));
         assert_eq!(status.done, done, "{status:?}");
     }
 }
@@ -401,7 +406,7 @@ fn route_that_turns_off_another_fails_unless_written_with_gateway() {
         (vec![(&new, Changed)], false),
         (vec![(&new, Changed), (&gateway, Unchanged)], true),
     ] {
-        let status = after.judge(&Reports::new([east()]).write(&written));
+        let status = after.propagation(&Reports::new([east()]).write(&written));
         assert_eq!(status.done, done, "{status:?}");
     }
 }
@@ -426,7 +431,7 @@ fn change_for_only_kuma_zones_is_done_once_they_accept_it() {
         (rejecting("MeshRetry"), true, true),
     ] {
         let reports = Reports::new([west]);
-        let status = reports.judge(&reports.write(&[(&parse(TIMEOUT), Changed)]));
+        let status = reports.propagation(&reports.write(&[(&parse(TIMEOUT), Changed)]));
         assert_eq!((status.done, status.settled), (done, settled), "{status:?}");
     }
     let reports = Reports::new([kuma_west()]);
@@ -451,7 +456,7 @@ fn difference_in_kuma_zone_fails_only_write_of_that_resource() {
         (&[(&differing, Deleted)], true),
         (&[(&other, Changed)], true),
     ] {
-        let status = reports.judge(&reports.write(resources));
+        let status = reports.propagation(&reports.write(resources));
         assert_eq!((status.done, status.settled), (done, true), "{status:?}");
     }
 }
@@ -480,7 +485,7 @@ fn expired_ca_does_not_block_rotation_to_valid_one() {
         let reports = Reports::new([zone]);
         let scopes = vec![(reports.scope(&ca).into_mesh_ca(), Changed)];
         let change = Change::new(REVISION, scopes, None, false).with_valid_next_ca(is_next_valid);
-        let status = reports.judge(&change);
+        let status = reports.propagation(&change);
         assert_eq!(status.done, done, "{status:?}");
     }
 }

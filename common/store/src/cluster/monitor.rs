@@ -30,7 +30,7 @@ use crate::cluster::timing::TimingRecorder;
 use crate::config::RaftTimeouts;
 use crate::disk::monitor::DiskMonitor;
 use crate::raft::runtime::random;
-use crate::raft::types::{NOBODY, Peer, Raft, Vote};
+use crate::raft::types::{NO_NODE, Peer, Raft, Vote};
 
 /// Number of pre-votes in an early campaign. The other nodes may notice a little later that there
 /// is no leader.
@@ -176,7 +176,7 @@ impl PeerMonitor {
     /// No read relies on the lease, so ending it wrongly can cost no more than an election.
     async fn replace_leader(&self, vote: Vote) {
         tracing::info!("the leader refuses connections; starting an election");
-        let release = TransferLeaderRequest::new(vote, NOBODY, None);
+        let release = TransferLeaderRequest::new(vote, NO_NODE, None);
         if self.raft.handle_transfer_leader(release).await.is_ok() {
             self.campaign(vote).await;
         }

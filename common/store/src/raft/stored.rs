@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::raft::types::{
-    AppendResult, Entry, LogId, NOBODY, Payload, Peer, RaftMembership, SnapshotMeta,
+    AppendResult, Entry, LogId, NO_NODE, Payload, Peer, RaftMembership, SnapshotMeta,
     StoredMembership, Types, Vote, log_id,
 };
 
@@ -252,14 +252,14 @@ impl Storable for VoteRequest<Types> {
         )
     }
 
-    /// The form does not name the leader that asked, so the receiver must replace [`NOBODY`].
+    /// The form does not name the leader that asked, so the receiver must replace [`NO_NODE`].
     fn from_form((vote, last, is_transfer): Self::Form) -> Result<Self, String> {
         let previous_term = vote.0.leader_id.term.saturating_sub(1);
         Ok(Self {
             vote: vote.0,
             last_log_id: last.0,
             leadership_transfer_from: is_transfer
-                .then(|| Vote::new_committed(previous_term, NOBODY)),
+                .then(|| Vote::new_committed(previous_term, NO_NODE)),
         })
     }
 }

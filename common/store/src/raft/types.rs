@@ -19,7 +19,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::state::command::{Committed, LogCommand};
 
 /// An ID that no node has.
-pub(crate) const NOBODY: u64 = 0;
+pub(crate) const NO_NODE: u64 = 0;
 
 /// Associated data for encrypting commands.
 const COMMAND_CONTEXT: &[u8] = b"command";

@@ -158,7 +158,7 @@ impl User {
         let is_expected = match status {
             _ if case.roles.contains(role) => !needs_login && !matches!(status, 401 | 403 | 500..),
             _ if role == "anonymous" => status == 401 || needs_login,
-            // This control plane lets nobody write the kind.
+            // This control plane lets no user write the kind.
             405 => case.method != Method::GET,
             _ => status == 403,
         };

@@ -31,7 +31,7 @@ use crate::resources::projected_state::ProjectedState;
 use crate::resources::system_change::assert_unchanged;
 use crate::server::problem::{Problem, title};
 
-/// The state by which a write is judged.
+/// The state by which a write is evaluated.
 #[derive(Clone, Copy)]
 pub(crate) struct WriteContext<'a> {
     pub(crate) mode: &'a Mode,
@@ -349,7 +349,7 @@ impl<'a> Checker<'a> {
     ) -> Result<(), PermissionDenied> {
         let mut uses = secret_refs::used_by(&new.key, namespace, &new.spec);
         if new.key.kind.as_str() == Mesh::DESCRIPTOR.name {
-            // Keeping a CA, or having one generated, gives its key to nobody.
+            // Keeping a CA, or having one generated, does not reveal its key.
             let kept = stored
                 .map(|stored| secret_refs::used_by(&stored.key, "", &stored.spec))
                 .unwrap_or_default();

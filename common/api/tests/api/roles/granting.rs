@@ -1,4 +1,4 @@
-//! Nobody can grant what they do not have: roles, bindings, tokens and signing keys.
+//! Users cannot grant what they do not have: roles, bindings, tokens and signing keys.
 
 use serde_json::{Value, json};
 

@@ -139,7 +139,7 @@ async fn mesh_gateway_cannot_replace_that_of_other_hosts() {
 }
 
 #[tokio::test]
-async fn write_is_judged_by_stored_and_new_version() {
+async fn write_is_authorized_by_stored_and_new_version() {
     let fixture = with_teams().await;
     let blog = User::new(&fixture, "bo", &["team-blog"]);
     let shop = User::new(&fixture, "sam", &["team-shop"]);
