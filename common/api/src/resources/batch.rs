@@ -4,8 +4,7 @@
 
 pub(crate) mod change_plan;
 pub(crate) mod start_rollout;
-
-use std::collections::BTreeSet;
+mod warnings;
 
 use axum::response::Response;
 use http::StatusCode;
@@ -13,12 +12,9 @@ pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::{DryRunParameter, OwnerParameters, WriteHeaders};
 use torii_protection::ROUTE_KINDS;
 use torii_resource::format::ParsedDocument;
-use torii_resource::kinds::TrafficPermission;
 use torii_resource::labels::OWNER;
 use torii_resource::violation::MAX_LISTED;
-use torii_resource::{
-    Kind as _, Outcome, ParsedResource, Resource, ResourceKey, Revision, defaults,
-};
+use torii_resource::{Outcome, ParsedResource, Resource, ResourceKey, Revision};
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
@@ -28,15 +24,10 @@ use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::protection::require_confirmation;
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
-use crate::resources::{edge_policies, gateway_warnings};
 use crate::rollouts::requirements::supersede_warnings;
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
-use crate::tokens::key_usage;
-use crate::{
-    authn::authz, inspect::hostnames, resources::decode, resources::probe_warning,
-    resources::redact, server::json,
-};
+use crate::{authn::authz, inspect::hostnames, resources::decode, resources::redact, server::json};
 
 const TITLE: &str = "Could not process the resources";
 
@@ -140,49 +131,6 @@ pub(crate) async fn execute(
         Err(BatchError::Intents(errors)) => Err(batch.into_problem(errors)),
         Err(BatchError::Batch(problem)) => Err(problem),
     }
-}
-
-/// Returns a warning for each mesh that loses its default TrafficPermission.
-fn default_permission_warnings(
-    request: &AuthenticatedRequest,
-    intents: &[WriteIntent],
-) -> BTreeSet<String> {
-    let view = request.api.store.view();
-    let superseded = intents.iter().flat_map(|intent| match &intent.op {
-        WriteOp::Put(put) => {
-            let stored = view.get(&put.key).map(|stored| &**stored);
-            defaults::superseded_policies(&put.key, &put.labels, &put.spec, stored)
-        }
-        WriteOp::Delete(_) => Vec::new(),
-    });
-    let written: BTreeSet<_> = intents.iter().map(WriteIntent::key).collect();
-    let removed = superseded.filter(|(key, spec)| {
-        key.kind.as_str() == TrafficPermission::DESCRIPTOR.name
-            && !written.contains(key)
-            && view.get(key).is_some_and(|stored| {
-                defaults::is_unmodified(stored, spec) && request.permissions().can_read(stored)
-            })
-    });
-    let warnings = removed.map(|(key, _)| {
-        format!("{key}: this default no longer applies, as in Kuma. With mTLS, a service now accepts only the clients that a MeshTrafficPermission allows")
-    });
-    warnings.collect()
-}
-
-/// Returns a warning for each Dataplane that is getting its first `serviceProbe`.
-fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Vec<String> {
-    let view = request.api.store.view();
-    let warnings = intents.iter().filter_map(|intent| match &intent.op {
-        WriteOp::Put(resource) => Some(format!(
-            "{}: {}",
-            resource.key,
-            probe_warning::for_first_probe(&view, resource)?
-        )),
-        WriteOp::Delete(_) => None,
-    });
-    let mut warnings = warnings.collect();
-    truncate_warnings(&mut warnings);
-    warnings
 }
 
 /// Parses a boolean query parameter. As in Kubernetes, `dryRun` also accepts `All`.
@@ -390,41 +338,6 @@ impl ParsedBatch {
             let warning = owner_label::warning(owner, before.get(key), labels, outcome);
             warnings.extend(warning.map(|warning| format!("{key}: {warning}")));
         }
-        truncate_warnings(&mut warnings);
-        self.warnings.extend(warnings);
-    }
-
-    async fn add_intent_warnings(&mut self, request: &AuthenticatedRequest) -> Result<(), Problem> {
-        let (intents, warnings) = (&self.intents, &mut self.warnings);
-        warnings.extend(probe_warnings(request, intents));
-        warnings.extend(default_permission_warnings(request, intents));
-        warnings.extend(authz::write::warnings(&request.api.store.view(), intents));
-        for intent in intents {
-            let warning = match &intent.op {
-                WriteOp::Put(written) => {
-                    key_usage::replacement_warning(&request.api, written, intents).await
-                }
-                WriteOp::Delete(key) => key_usage::check_delete(request, key).await?,
-            };
-            warnings.extend(warning.map(|warning| format!("{}: {warning}", intent.key())));
-        }
-        Ok(())
-    }
-
-    async fn add_gateway_warnings(
-        &mut self,
-        request: &AuthenticatedRequest,
-        before: &View,
-        is_dry_run: bool,
-    ) {
-        let mut warnings = super::kuma_zones::warnings(request, &self.intents).await;
-        warnings.extend(gateway_warnings::for_intents(request, &self.intents).await);
-        warnings.extend(edge_policies::warnings(
-            request,
-            before,
-            &self.intents,
-            is_dry_run,
-        ));
         truncate_warnings(&mut warnings);
         self.warnings.extend(warnings);
     }
