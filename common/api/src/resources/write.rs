@@ -3,7 +3,8 @@
 //!
 //! `plan.rs` builds the proposal. This module commits it and plans again after a conflict.
 
-use std::borrow::Cow;
+mod prune;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,9 +22,10 @@ use torii_store::{
 
 use crate::api::{Api, NoopAdmissionHooks};
 use crate::authn::authz::{self, write::WriteContext};
+use crate::authn::lockout;
 use crate::resources::budget;
 use crate::resources::edge_policies::{self, Author};
-use crate::resources::owner_label::{self, BatchOwner, PruneScope};
+use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
 use crate::resources::protection::{self, Delivery};
@@ -32,7 +34,8 @@ use crate::resources::system_change::split_into_proposals;
 use crate::rollouts::admission::Admission;
 use crate::rollouts::requirements::check_plain_write;
 use crate::server::problem::{Problem, title};
-use crate::{authn::lockout, resources::cascade};
+pub(crate) use prune::with_pruned;
+use prune::{delete_orphans, pruned_earlier};
 
 /// A request to create or replace a resource.
 #[derive(Clone, Debug)]
@@ -340,53 +343,6 @@ fn actor(principal: &Principal) -> String {
     }
 }
 
-/// Returns the intents, followed by the deletes that `owner` prunes from `view`.
-pub(crate) fn with_pruned<'a>(
-    api: &Api,
-    principal: &Principal,
-    view: &View,
-    intents: &'a [WriteIntent],
-    owner: Option<&BatchOwner>,
-) -> Result<Cow<'a, [WriteIntent]>, Problem> {
-    let Some(owner) = owner else {
-        return Ok(Cow::Borrowed(intents));
-    };
-    let scope = PruneScope {
-        mode: &api.mode,
-        view,
-        caller: &api.access.at(view).permissions(principal.identity()),
-    };
-    let deletes = owner.deletes(scope, intents)?;
-    if deletes.is_empty() {
-        return Ok(Cow::Borrowed(intents));
-    }
-    Ok(Cow::Owned([intents, &deletes].concat()))
-}
-
-/// Returns the deletes of a request that was already committed. Its cached result has no keys, so
-/// they come from the history, as long as that has the revision.
-fn pruned_earlier(api: &Api, owner: &BatchOwner, committed: &Committed) -> Vec<CommittedWrite> {
-    // Otherwise the revision may be that of another request.
-    if !committed.outcomes.contains(&Outcome::Deleted) {
-        return Vec::new();
-    }
-    let revision = committed.revision;
-    let previous = Revision(revision.0.saturating_sub(1));
-    let changes = api.store.changes(previous, revision).unwrap_or_default();
-    let pruned = changes.into_iter().filter(|change| {
-        let before = change.before.as_ref();
-        let before = before.and_then(|before| owner_label::owner_of(&before.labels));
-        change.after.is_none() && before == Some(owner.name.as_str())
-    });
-    let pruned = pruned.map(|change| CommittedWrite {
-        key: change.key,
-        revision,
-        modified: revision,
-        outcome: Outcome::Deleted,
-    });
-    pruned.collect()
-}
-
 /// What a write would do.
 #[derive(Debug)]
 pub(crate) struct DryRunResult {
@@ -599,27 +555,4 @@ fn committed_writes(
         }
     });
     written.collect()
-}
-
-/// Deletes resources that were created in a mesh between planning its deletion and committing it.
-/// None can be created later, because creation is conditional on the mesh. If this fails, the
-/// global control plane's garbage collector deletes the orphans.
-async fn delete_orphans(api: &Api, actor: &str, intents: &[WriteIntent]) {
-    let deleted = intents.iter().filter_map(|intent| match &intent.op {
-        WriteOp::Delete(key) if cascade::is_mesh(key) => Some(&key.name),
-        WriteOp::Delete(_) | WriteOp::Put(_) => None,
-    });
-    for mesh in deleted {
-        let cleanup = api.store.update(actor, |view| {
-            let changes = cascade::orphan_deletes(view, mesh);
-            let proposal = Proposal {
-                changes,
-                ..Proposal::default()
-            };
-            (vec![proposal], ())
-        });
-        if let Err(error) = cleanup.await {
-            tracing::warn!(%mesh, %error, "failed to delete remaining resources of deleted mesh");
-        }
-    }
 }
