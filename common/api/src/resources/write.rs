@@ -3,28 +3,25 @@
 //!
 //! `plan.rs` builds the proposal. This module commits it and plans again after a conflict.
 
+mod dry_run;
 mod prune;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessPolicy, Principal};
 use torii_resource::edge::OnUnprotected;
 use torii_resource::kinds::{ExternalService, RateLimit, access_role};
 use torii_resource::meta::label;
-use torii_resource::{Kind as _, ParsedResource, Resource, ResourceKey, Revision, Stamp};
-use torii_store::{
-    Change, Committed, Error as StoreError, IdempotencyKey, Op, Outcome, Proposal, View,
-};
+use torii_resource::{Kind as _, ParsedResource, ResourceKey, Revision};
+use torii_store::{Committed, Error as StoreError, IdempotencyKey, Outcome, Proposal, View};
 
-use crate::api::{Api, NoopAdmissionHooks};
+use crate::api::Api;
 use crate::authn::authz::{self, write::WriteContext};
 use crate::authn::lockout;
 use crate::resources::budget;
-use crate::resources::edge_policies::{self, Author};
+use crate::resources::edge_policies;
 use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
@@ -34,6 +31,7 @@ use crate::resources::system_change::split_into_proposals;
 use crate::rollouts::admission::Admission;
 use crate::rollouts::requirements::check_plain_write;
 use crate::server::problem::{Problem, title};
+pub(crate) use dry_run::{AdmittedBatch, DryRunResult, admit, dry_run_result};
 pub(crate) use prune::with_pruned;
 use prune::{delete_orphans, pruned_earlier};
 
@@ -340,102 +338,6 @@ fn actor(principal: &Principal) -> String {
     match principal.emergency() {
         Some(reason) => format!("{actor} (emergency: {reason})"),
         None => actor,
-    }
-}
-
-/// What a write would do.
-#[derive(Debug)]
-pub(crate) struct DryRunResult {
-    pub(crate) key: ResourceKey,
-    pub(crate) outcome: Outcome,
-    pub(crate) before: Option<Arc<Resource>>,
-    /// The resulting resource, without the stamps that a commit assigns.
-    pub(crate) after: Option<Resource>,
-}
-
-/// A batch that has passed admission, and that is not committed.
-pub(crate) struct AdmittedBatch {
-    pub(crate) view: View,
-    pub(crate) proposal: Proposal,
-    pub(crate) removed: RemovedRestrictions,
-    /// Whether the caller may commit it, and not only read it.
-    pub(crate) can_write: bool,
-    /// Number of intents, including the pruned resources.
-    requested: usize,
-}
-
-impl AdmittedBatch {
-    pub(crate) fn results(&self) -> Vec<DryRunResult> {
-        // A proposal starts with the requested changes, in order.
-        let requested = self.proposal.changes.iter().take(self.requested).cloned();
-        requested
-            .map(|change| dry_run_result(&self.view, change))
-            .collect()
-    }
-}
-
-/// Authorizes and plans a dry run.
-pub(crate) async fn admit(
-    api: &Api,
-    principal: &Principal,
-    intents: &[WriteIntent],
-    owner: Option<&BatchOwner>,
-) -> Result<AdmittedBatch, BatchError> {
-    let view = api.store.linearizable().await.map_err(read_error)?;
-    let intents = &*with_pruned(api, principal, &view, intents, owner)?;
-    let policy = api.access.at(&view);
-    let context = write_context(api, principal, &view, &policy);
-    let can_write = authz::write::check_dry_run(context, intents)?;
-    let mut input = plan_input(api, principal, &view, owner);
-    if !can_write {
-        // Hooks look at secrets and generate keys, which a reader must not make them do.
-        input.admission_hooks = &NoopAdmissionHooks;
-        input.author = Author::Reader;
-    }
-    let mut proposal = plan(input, intents).map_err(BatchError::Intents)?;
-    if can_write {
-        quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
-    }
-    budget::enforce(api, principal, &view, &proposal.changes)?;
-    Ok(AdmittedBatch {
-        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
-        requested: intents.len(),
-        view,
-        proposal,
-        can_write,
-    })
-}
-
-pub(crate) fn dry_run_result(view: &View, change: Change) -> DryRunResult {
-    let before = view.get(&change.key).cloned();
-    let Op::Put { labels, spec, .. } = change.op else {
-        return DryRunResult {
-            key: change.key,
-            outcome: Outcome::Deleted,
-            before,
-            after: None,
-        };
-    };
-    let outcome = match &before {
-        None => Outcome::Created,
-        Some(stored) if stored.labels == labels && stored.spec == spec => Outcome::Unchanged,
-        Some(_) => Outcome::Updated,
-    };
-    let after = Resource {
-        key: change.key.clone(),
-        labels,
-        spec,
-        created: before
-            .as_ref()
-            .map(|stored| stored.created)
-            .unwrap_or_default(),
-        modified: Stamp::default(),
-    };
-    DryRunResult {
-        key: change.key,
-        outcome,
-        before,
-        after: Some(after),
     }
 }
 

@@ -1,0 +1,113 @@
+//! Admits a batch and computes its result, without storing it.
+
+use std::sync::Arc;
+
+use torii_api_types::plan::RemovedRestrictions;
+use torii_auth::Principal;
+use torii_resource::{Resource, ResourceKey, Stamp};
+use torii_store::{Change, Op, Outcome, Proposal, View};
+
+use super::{BatchError, plan_input, read_error, with_pruned, write_context};
+use crate::api::{Api, NoopAdmissionHooks};
+use crate::authn::authz;
+use crate::resources::edge_policies::Author;
+use crate::resources::owner_label::BatchOwner;
+use crate::resources::plan::{WriteIntent, plan};
+use crate::resources::protection::Delivery;
+use crate::resources::{budget, protection, quota};
+
+/// What a write would do.
+#[derive(Debug)]
+pub(crate) struct DryRunResult {
+    pub(crate) key: ResourceKey,
+    pub(crate) outcome: Outcome,
+    pub(crate) before: Option<Arc<Resource>>,
+    /// The resulting resource, without the stamps that a commit assigns.
+    pub(crate) after: Option<Resource>,
+}
+
+/// A batch that has passed admission, and that is not committed.
+pub(crate) struct AdmittedBatch {
+    pub(crate) view: View,
+    pub(crate) proposal: Proposal,
+    pub(crate) removed: RemovedRestrictions,
+    /// Whether the caller may commit it, and not only read it.
+    pub(crate) can_write: bool,
+    /// Number of intents, including the pruned resources.
+    requested: usize,
+}
+
+impl AdmittedBatch {
+    pub(crate) fn results(&self) -> Vec<DryRunResult> {
+        // A proposal starts with the requested changes, in order.
+        let requested = self.proposal.changes.iter().take(self.requested).cloned();
+        requested
+            .map(|change| dry_run_result(&self.view, change))
+            .collect()
+    }
+}
+
+/// Authorizes and plans a dry run.
+pub(crate) async fn admit(
+    api: &Api,
+    principal: &Principal,
+    intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
+) -> Result<AdmittedBatch, BatchError> {
+    let view = api.store.linearizable().await.map_err(read_error)?;
+    let intents = &*with_pruned(api, principal, &view, intents, owner)?;
+    let policy = api.access.at(&view);
+    let context = write_context(api, principal, &view, &policy);
+    let can_write = authz::write::check_dry_run(context, intents)?;
+    let mut input = plan_input(api, principal, &view, owner);
+    if !can_write {
+        // Hooks look at secrets and generate keys, which a reader must not make them do.
+        input.admission_hooks = &NoopAdmissionHooks;
+        input.author = Author::Reader;
+    }
+    let mut proposal = plan(input, intents).map_err(BatchError::Intents)?;
+    if can_write {
+        quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
+    }
+    budget::enforce(api, principal, &view, &proposal.changes)?;
+    Ok(AdmittedBatch {
+        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
+        requested: intents.len(),
+        view,
+        proposal,
+        can_write,
+    })
+}
+
+pub(crate) fn dry_run_result(view: &View, change: Change) -> DryRunResult {
+    let before = view.get(&change.key).cloned();
+    let Op::Put { labels, spec, .. } = change.op else {
+        return DryRunResult {
+            key: change.key,
+            outcome: Outcome::Deleted,
+            before,
+            after: None,
+        };
+    };
+    let outcome = match &before {
+        None => Outcome::Created,
+        Some(stored) if stored.labels == labels && stored.spec == spec => Outcome::Unchanged,
+        Some(_) => Outcome::Updated,
+    };
+    let after = Resource {
+        key: change.key.clone(),
+        labels,
+        spec,
+        created: before
+            .as_ref()
+            .map(|stored| stored.created)
+            .unwrap_or_default(),
+        modified: Stamp::default(),
+    };
+    DryRunResult {
+        key: change.key,
+        outcome,
+        before,
+        after: Some(after),
+    }
+}
