@@ -1,11 +1,13 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use torii_resource::Resource;
+use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::kinds::GlobalSecret;
+use torii_resource::{CompactMap, Resource};
 
 use super::*;
 use crate::keys::SigningKey;
+use crate::token::DataplaneClaims;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -98,9 +100,9 @@ fn dataplane_token_is_verified_before_proxy_lookup() {
     };
     let token = |mesh: &str, key| token::issue(&claims(mesh), key, 1, now(), HOUR).unwrap();
     let verify = |token: &str| DataplaneToken::verify(token, &ring, now());
-    assert_eq!(verify(&token("a", &KEY)).unwrap().mesh, "a");
+    assert_eq!(verify(&token("a", &KEY)).unwrap().mesh(), "a");
     assert_eq!(
-        verify(&token("", &OTHER_KEY)).unwrap().mesh,
+        verify(&token("", &OTHER_KEY)).unwrap().mesh(),
         "b",
         "the signing key identifies the mesh"
     );
