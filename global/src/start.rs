@@ -1,5 +1,7 @@
 //! Starts the components of a node in order and runs them until shutdown.
 
+mod error;
+
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,35 +12,30 @@ use torii_api::admin::expiry;
 use torii_api::admin::last_backup;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
+use torii_api::rest_certificate::{self, CertificateRole};
 use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
-use torii_api::{
-    Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
-};
+use torii_api::{Api, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_audit::{AuditLog, Via};
 use torii_auth::keys::SigningKey;
 use torii_auth::local_ca;
-use torii_auth::tls::TlsError;
 use torii_cluster::ca_state::{self, CurrentTrust};
 use torii_cluster::dial::Dialer;
-use torii_cluster::init::{self, GlobalAdminCredentials, InitError};
+use torii_cluster::init::{self, GlobalAdminCredentials};
 use torii_cluster::members::{self, Members};
-use torii_cluster::node_dir::{NodeDir, NodeDirError};
+use torii_cluster::node_dir::NodeDir;
 use torii_cluster::store;
 use torii_console::WebConsole;
 use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
-use torii_runtime::{
-    BindError, Blocker, Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit,
-};
-use torii_store::{OpenError, Store};
+use torii_runtime::{Blocker, Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit};
+use torii_store::Store;
 use torii_telemetry::diagnostics;
-use torii_telemetry::metrics::{Metrics, MetricsError};
+use torii_telemetry::metrics::Metrics;
 
 use crate::admission::GlobalAdmissionHooks;
 use crate::backup;
-use crate::backup::recovery::{self, RecoveryError};
+use crate::backup::recovery;
 use crate::bootstrap;
 use crate::ca_rotation;
 use crate::cluster::cluster_id;
@@ -59,46 +56,10 @@ use crate::status::peer_watch;
 use crate::zone_allowlist::ZoneAllowlist;
 use crate::zone_query::{ZoneQueryRouter, ZoneQueryStreams};
 use crate::zones::{self, KdsServerState};
+pub use error::GlobalStartError;
 
 /// How long to wait for tasks to finish on shutdown. The peer port then gets the same time again.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
-
-/// An error starting a node.
-#[derive(Debug, thiserror::Error)]
-pub enum GlobalStartError {
-    /// The node directory cannot be read.
-    #[error(transparent)]
-    NodeDir(#[from] NodeDirError),
-    /// The node directory of a single-node cluster cannot be created.
-    #[error(transparent)]
-    Init(#[from] InitError),
-    /// A certificate or key is invalid.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// The operator's certificate for the REST port is invalid.
-    #[error(transparent)]
-    RestCertificate(#[from] RestCertificateError),
-    /// The providers for single sign-on are invalid.
-    #[error(transparent)]
-    Oidc(#[from] OidcConfigError),
-    /// A port cannot be bound.
-    #[error(transparent)]
-    Bind(#[from] BindError),
-    /// The store cannot be opened.
-    #[error(transparent)]
-    Store(#[from] OpenError),
-    /// The only node of the cluster has neither data nor bootstrap secrets.
-    #[error(
-        "this node has lost its data and was the only member of its cluster. Create a new cluster with `torii global init` and restore a backup into it"
-    )]
-    DataLost,
-    /// The backup in the recovery directory cannot be restored.
-    #[error("--recovery-dir: {0}. To create a new cluster, empty that directory")]
-    Recovery(#[from] RecoveryError),
-    /// The metrics recorder cannot be installed.
-    #[error(transparent)]
-    Metrics(#[from] MetricsError),
-}
 
 /// Runs a node until `shutdown` fires. Calls `on_bootstrap` with the admin credentials when it
 /// creates a single-node cluster.
