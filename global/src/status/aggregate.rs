@@ -3,6 +3,7 @@
 //! A zone without a report is shown as unknown, never as healthy.
 
 mod gateway_api;
+mod merge;
 mod report_errors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use torii_status_proto::status::v1::{
 use super::zone_document::{unknown_zone, zone_document};
 
 pub(crate) use gateway_api::SentStatuses;
+use merge::merge_reports;
 pub(crate) use report_errors::ReportStream;
 
 /// Returns whether two instance IDs belong to the same zone deployment: the same process, or the
@@ -472,38 +474,6 @@ fn add_name_conflict(state: &mut ZoneState, rejected: &str) {
 /// Returns the sort key for competing states: connected first, then the most recent connection.
 fn precedence(state: &ZoneState) -> (bool, u64) {
     (state.connected, state.connected_at_unix_ms)
-}
-
-fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneReport {
-    new.proxies.sort_by(|left, right| left.id.cmp(&right.id));
-    if new.full {
-        return new;
-    }
-    let Some(existing) = existing else {
-        return new;
-    };
-    new.policy_effects = new.policy_effects.or(existing.policy_effects);
-    new.hostnames = new.hostnames.or(existing.hostnames);
-    // Update the sorted list in place, because most reports list only a few of many proxies.
-    let mut proxies = existing.proxies;
-    let find = |proxies: &[ProxyReport], id: &str| {
-        proxies.binary_search_by(|proxy| proxy.id.as_str().cmp(id))
-    };
-    for id in &new.removed {
-        if let Ok(index) = find(&proxies, id) {
-            proxies.remove(index);
-        }
-    }
-    for proxy in new.proxies {
-        match find(&proxies, &proxy.id) {
-            Ok(index) => proxies[index] = proxy,
-            Err(index) => proxies.insert(index, proxy),
-        }
-    }
-    new.proxies = proxies;
-    new.removed = Vec::new();
-    new.full = true;
-    new
 }
 
 #[cfg(test)]
