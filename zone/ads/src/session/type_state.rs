@@ -3,6 +3,8 @@
 //!
 //! Ordering between types is handled elsewhere.
 
+mod versions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -414,98 +416,5 @@ impl TypeState {
         if self.uncertain.contains_key(name) && !self.in_flight.contains(name) {
             self.subscription.invalidate(name);
         }
-    }
-
-    /// Returns the version that Envoy will have once it accepts all in-flight responses.
-    fn projected_version(&self, name: &str) -> Option<Arc<str>> {
-        if let Some((_, newest)) = self.in_flight.versions(name).last() {
-            return Some(newest.as_ref()?.version.shared());
-        }
-        self.acked.get(name).map(|entry| Arc::clone(&entry.version))
-    }
-
-    /// Returns the resources that Envoy will have once it accepts all in-flight responses, ordered
-    /// by name. Omits those with unknown content.
-    pub(super) fn projected_set(&self) -> Vec<Arc<XdsResource>> {
-        let mut set: BTreeMap<&str, &Arc<XdsResource>> = BTreeMap::new();
-        for (name, entry) in &self.acked {
-            if let Some(resource) = &entry.resource {
-                set.insert(name, resource);
-            }
-        }
-        for response in self.in_flight.iter() {
-            for name in &response.removals {
-                set.remove(name.as_ref());
-            }
-            for resource in &response.upserts {
-                set.insert(&resource.name, resource);
-            }
-        }
-        set.into_values().map(Arc::clone).collect()
-    }
-
-    /// Iterates over the versions that Envoy has or may have and that differ from the desired ones.
-    /// `None` stands for a version with unknown content.
-    pub(super) fn obsolete_versions<'a>(
-        &'a self,
-        type_url: TypeUrl,
-        snapshot: &'a XdsSnapshot,
-    ) -> impl Iterator<Item = Option<&'a Arc<XdsResource>>> {
-        let differs = move |name: &str, version: &str| {
-            snapshot
-                .get(type_url, name)
-                .is_none_or(|resource| resource.version.as_str() != version)
-        };
-        let acked = self
-            .acked_that_may_differ(type_url)
-            .into_iter()
-            .filter(move |(name, entry)| differs(name, &entry.version))
-            .map(|(_, entry)| entry.resource.as_ref());
-        let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);
-        let unacked = unacked
-            .map(Some)
-            .chain(self.uncertain.values().flatten().map(Option::as_ref));
-        acked.chain(unacked.filter(move |resource| {
-            resource.is_none_or(|resource| differs(&resource.name, resource.version.as_str()))
-        }))
-    }
-
-    /// Iterates over all versions that Envoy has or may have. `None` stands for a version with
-    /// unknown content.
-    pub(super) fn possible_versions(&self) -> impl Iterator<Item = Option<&Arc<XdsResource>>> {
-        let acked = self.acked.values().map(|entry| entry.resource.as_ref());
-        let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);
-        let uncertain = self.uncertain.values().flatten().map(Option::as_ref);
-        acked.chain(unacked.map(Some)).chain(uncertain)
-    }
-
-    /// Returns the nonce and resource of the newest in-flight response that contains `name`.
-    ///
-    /// Returns `None` unless Envoy is certain to end up with an equivalent version. That is not
-    /// certain if a removal is also in flight (the newest response may be rejected), or if any
-    /// version that Envoy may have instead fails `is_equivalent`.
-    pub(super) fn newest_in_flight(
-        &self,
-        name: &str,
-        is_equivalent: impl Fn(&XdsResource) -> bool,
-    ) -> Option<(u64, &Arc<XdsResource>)> {
-        let uncertain = self.uncertain.get(name).into_iter().flatten();
-        let known_equivalent = |resource: &Option<Arc<XdsResource>>| {
-            resource
-                .as_ref()
-                .is_some_and(|resource| is_equivalent(resource))
-        };
-        if !uncertain.into_iter().all(known_equivalent) {
-            return None;
-        }
-        let mut newest = None;
-        for (nonce, version) in self.in_flight.versions(name) {
-            let resource = version.as_ref()?;
-            if !is_equivalent(resource) {
-                return None;
-            }
-            newest = Some((*nonce, resource));
-        }
-        newest
     }
 }
