@@ -1,9 +1,9 @@
 use torii_ads::{AnsweredConfig, ProxyStatus, Rejection};
-use torii_api_types::gateway_api::GatewayDeployment;
+use torii_api_types::gateway_api::{GatewayDeployment, reason, unknown};
 use torii_render::TypeUrl;
 use torii_resource::Stamp;
 use torii_resource::gateway_api::ParentRef;
-use torii_resource::gateway_api::status::ListenerStatus;
+use torii_resource::gateway_api::status::{ListenerStatus, RESOLVED_REFS};
 
 use super::*;
 use crate::gateway_api::certificates::CertificateWarning;
