@@ -1,6 +1,7 @@
 //! Authenticates proxies and registers the Dataplanes, ZoneIngresses and ZoneEgresses that they
 //! submit (control-plane-api §12.2, §12.3).
 
+mod register;
 mod served_config;
 mod stream_authz;
 mod takeover;
@@ -10,14 +11,12 @@ use std::time::Duration;
 
 use axum::http::Extensions;
 use axum::http::request::Parts;
-use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use torii_ads::{Admission, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
-use torii_api::resources::write::{WriteRequest, plan_write};
-use torii_api::{Api, Precondition, Problem, ReauthError, TokenKeys};
+use torii_api::{Api, ReauthError, TokenKeys};
 use torii_api_types::agent::ServedConfig;
 use torii_audit::{EventKind, note};
 use torii_auth::{ProxyToken, TokenError, TokenKind, bearer_or_raw};
@@ -25,13 +24,11 @@ use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_resource::format::universal;
-use torii_resource::meta::label;
-use torii_resource::{Mode, ParsedResource, Resource};
+use torii_resource::{Mode, ParsedResource};
 use torii_runtime::{Shutdown, blocking_pool, clock, untrusted};
 use torii_store::{Store, View};
 
-use crate::cross_zone::ingress::{self, AdvertisedServices};
-use crate::engine::overlay::ProxyWriteError;
+use crate::cross_zone::ingress::AdvertisedServices;
 use crate::engine::snapshot_cache::{SnapshotCache, SnapshotGuard, SnapshotWatch};
 use crate::proxies::attestation::{AttestationGuard, AttestationTokens};
 use crate::proxies::authn::{
@@ -40,20 +37,15 @@ use crate::proxies::authn::{
 use crate::proxies::bootstrap::AgentRedirection;
 use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
-use crate::proxies::registration::{
-    NameClaim, RegistrationAction, SubmittedDataplane, decide, spec_address,
-};
+use crate::proxies::registration::SubmittedDataplane;
 use crate::proxies::rejections::RejectedProxies;
 use crate::{engine, proxies::unready, storage::replica};
 
 pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
-use stream_authz::name_taken_status;
 use takeover::Batches;
 pub use takeover::KUMA_BATCHES_SECRET;
 pub(crate) use takeover::RestartedProxies;
 
-/// Maximum registration attempts when the Dataplane is modified concurrently.
-const MAX_REGISTRATION_ATTEMPTS: usize = 8;
 /// Maximum size of a submitted resource.
 const MAX_RESOURCE_BYTES: usize = 64 << 10;
 
@@ -371,135 +363,6 @@ impl ProxyAdmission {
             .map_err(|reason| auth_error_status(id, &reason))
     }
 
-    /// Authorizes the token against the submitted Dataplane.
-    fn authorize_submitted(
-        &self,
-        token: &ProxyToken,
-        id: &ProxyId,
-        resource: &ParsedResource,
-    ) -> Result<AuthenticatedProxy, Status> {
-        AuthenticatedProxy::authorize_submitted(
-            token,
-            id,
-            resource,
-            &self.api.mode,
-            &self.view(),
-            self.token_rules(token),
-        )
-        .map_err(|reason| auth_error_status(id, &reason))
-    }
-
-    /// Stores the submitted Dataplane, with a metadata key that records the self-registration.
-    async fn register(
-        &self,
-        id: &ProxyId,
-        token: &ProxyToken,
-        resource: &ParsedResource,
-        submitted: SubmittedDataplane,
-    ) -> Result<AuthenticatedProxy, Status> {
-        let proxy = self.authorize_submitted(token, id, resource)?;
-        let metadata_key = replica::registration_key(id);
-        for _ in 0..MAX_REGISTRATION_ATTEMPTS {
-            let view = self.view();
-            let existing = view.get(&resource.key);
-            // To replace a stored Dataplane, the token must be valid for both the stored and the
-            // submitted one.
-            if let Some(stored) = existing
-                && !self.supersedes_stored(token, id, &view)
-            {
-                let stored_proxy = self
-                    .authorize_stored(token, id, &view)
-                    .map_err(|status| name_taken_status(&status))?;
-                let action = self.registration_action(id, &submitted, resource, stored, &view)?;
-                if action == RegistrationAction::Keep {
-                    check_membership(id, &view)?;
-                }
-                match action {
-                    RegistrationAction::Keep => match unready::mark_ready(&view, id) {
-                        None => return Ok(stored_proxy),
-                        Some(restore) => match self.write(id, &view, restore).await {
-                            Ok(()) => {
-                                self.advertised_services.trigger_reconcile();
-                                return Ok(stored_proxy);
-                            }
-                            Err(ProxyWriteError::Conflict) => continue,
-                            Err(error) => return Err(Status::unavailable(error.to_string())),
-                        },
-                    },
-                    RegistrationAction::Write => {}
-                    RegistrationAction::TakeOver => self.snapshots.evict(id),
-                    RegistrationAction::Conflict(reason) => {
-                        return Err(self.reject_name_conflict(id, &reason));
-                    }
-                }
-            }
-            // A self-registered Dataplane is deleted when its proxy stops. One that an operator
-            // created is kept.
-            let self_registered =
-                existing.is_none() || view.metadata_value(&metadata_key).is_some();
-            let metadata_key = if self_registered {
-                metadata_key.clone()
-            } else {
-                replica::overwritten_key(id)
-            };
-            let mut resource = resource.clone();
-            if id.is_ingress() {
-                ingress::preserve_advertised(&mut resource, existing.map(AsRef::as_ref));
-            }
-            if self_registered {
-                // The label is synced to the global, so the metadata key can be restored with the
-                // Dataplane after disk loss.
-                resource.labels.insert(label::REGISTERED, "true");
-            }
-            let request = WriteRequest {
-                resource,
-                // `Self::write` checks that `existing` is still current.
-                precondition: Precondition::None,
-                idempotency_key: None,
-                metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
-            };
-            let proposal = plan_write(&self.api, proxy.principal(), request)
-                .map_err(|problem| registration_error_status(id, &problem))?;
-            match self.write(id, &view, proposal).await {
-                Ok(()) => return Ok(proxy),
-                Err(ProxyWriteError::Conflict) => {}
-                Err(error) => return Err(Status::unavailable(format!("{}: {error}", id.key()))),
-            }
-        }
-        Err(Status::unavailable(format!(
-            "failed to register {}: too many concurrent modifications",
-            id.key()
-        )))
-    }
-
-    fn registration_action(
-        &self,
-        id: &ProxyId,
-        submitted: &SubmittedDataplane,
-        resource: &ParsedResource,
-        stored: &Resource,
-        view: &View,
-    ) -> Result<RegistrationAction, Status> {
-        let parse_address = |spec: &Bytes| {
-            spec_address(id, spec).map_err(|error| auth_error_status(id, &error.into()))
-        };
-        let previous = replica::last_submitted(view, id);
-        let (submitted_address, stored_address) =
-            (parse_address(&resource.spec)?, parse_address(&stored.spec)?);
-        let connected = self.snapshots.is_connected(id);
-        Ok(decide(
-            NameClaim {
-                submitted,
-                address: &submitted_address,
-            },
-            NameClaim {
-                submitted: &previous,
-                address: &stored_address,
-            },
-            connected,
-        ))
-    }
-
     /// Starts a grace period for every self-registered proxy at startup, so that those that never
     /// reconnect are deregistered.
     pub(crate) fn start_grace_periods(&self) {
@@ -544,24 +407,6 @@ fn check_membership(id: &ProxyId, view: &View) -> Result<(), Status> {
             engine::membership::check_stored(stored, view)
         })
         .map_err(|violations| Status::invalid_argument(format!("{}: {violations}", id.key())))
-}
-
-/// Converts a failed Dataplane write to a status for the proxy's log.
-fn registration_error_status(id: &ProxyId, problem: &Problem) -> Status {
-    let mut reason: Vec<_> = problem
-        .parameters
-        .iter()
-        .map(|violation| format!("{}: {}", violation.field, violation.reason))
-        .collect();
-    if reason.is_empty() {
-        reason.push(problem.to_string());
-    }
-    let message = format!("{}: {}", id.key(), reason.join("; "));
-    if problem.status.is_server_error() {
-        Status::unavailable(message)
-    } else {
-        Status::invalid_argument(message)
-    }
 }
 
 /// Parses a node id: `<mesh>.<name>`, split at the first dot, or `.<name>` for a zone proxy, whose
