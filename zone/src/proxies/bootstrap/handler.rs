@@ -1,6 +1,8 @@
 //! The HTTP handler: authenticates and validates a bootstrap request
 //! (control-plane-api §11.2-§11.4).
 
+mod rejection;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use axum::Router;
 use axum::extract::{Request as HttpRequest, State};
 use axum::http::header::{ACCEPT, CONTENT_TYPE, HOST};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use base64::Engine as _;
@@ -18,24 +20,21 @@ use serde_json::json;
 
 use torii_audit::note;
 use torii_auth::tls::{CertificateFiles, CertificateInfo, certificates_from_pem};
-use torii_auth::{DataplaneToken, ProxyToken, TokenError};
+use torii_auth::{DataplaneToken, ProxyToken};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, EnvoyAdmin, ZoneEgress, ZoneIngress};
 use torii_resource::kinds::{Dataplane as DataplaneKind, Mesh};
 use torii_resource::{ResourceKey, admit, membership, tags};
-use torii_runtime::{
-    BodyReadError, PeerInfo, PreauthBodyReader, RejectionLog, blocking_pool, clock,
-};
+use torii_runtime::{PeerInfo, PreauthBodyReader, RejectionLog, blocking_pool, clock};
 
 use super::config::{BootstrapProxyType, Settings, build_bootstrap};
 use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
 use crate::cluster::forward::ForwardedRequest;
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
-use crate::proxies::authn::{
-    AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
-};
-use crate::proxies::token_exchange::{TokenExchange, TokenExchangeError};
+use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
+use crate::proxies::token_exchange::TokenExchange;
 use crate::storage::replica;
+use rejection::BootstrapRejection;
 
 /// Maximum size of a request body.
 const MAX_BODY_BYTES: usize = 256 << 10;
@@ -70,78 +69,6 @@ pub(crate) fn router(bootstrap: Arc<Bootstrap>, rejections: RejectionLog) -> Rou
     Router::new()
         .route("/bootstrap", any(handle))
         .with_state((bootstrap, rejections))
-}
-
-/// A failed bootstrap request. Each variant maps to a status code that `kuma-dp` understands.
-enum BootstrapRejection {
-    /// The token is invalid or belongs to another proxy. The client does not retry.
-    Unauthenticated(TokenError),
-    /// The request is invalid. The client prints the message and does not retry.
-    Invalid(String),
-    /// The token does not match the Dataplane. The client does not retry.
-    Forbidden(String),
-    /// The Dataplane or the signing keys do not exist yet. The client retries. The response body is
-    /// intentionally empty.
-    NotReady,
-    /// Too many requests are in flight. The client retries.
-    Busy,
-    /// The body is not JSON, is too large, or timed out.
-    Malformed,
-    /// The host is not a SAN of the zone's certificate, or the client's trusted certificate is not
-    /// a CA. The client does not retry.
-    BadRequest(String),
-}
-
-impl From<BodyReadError> for BootstrapRejection {
-    fn from(error: BodyReadError) -> Self {
-        match error {
-            BodyReadError::Busy => Self::Busy,
-            BodyReadError::Malformed => Self::Malformed,
-        }
-    }
-}
-
-impl From<TokenExchangeError> for BootstrapRejection {
-    fn from(error: TokenExchangeError) -> Self {
-        match error {
-            TokenExchangeError::Rejected(_) => Self::Forbidden(error.to_string()),
-            TokenExchangeError::Unavailable(_) => Self::Busy,
-        }
-    }
-}
-
-impl IntoResponse for BootstrapRejection {
-    fn into_response(self) -> Response {
-        match &self {
-            Self::Unauthenticated(error) => {
-                note::reason(&error.to_string());
-            }
-            Self::Forbidden(text) => note::reason(text),
-            _ => {}
-        }
-        match self {
-            // Only a missing token is a 422. An invalid token is a 403.
-            Self::Unauthenticated(error @ TokenError::Missing { .. }) => {
-                (StatusCode::UNPROCESSABLE_ENTITY, error.client_message()).into_response()
-            }
-            // The zone's clock may be behind after a boot. A 403 would make the proxy exit, where it
-            // can start from disk and retry.
-            Self::Unauthenticated(error @ TokenError::NotYetValid { .. }) => {
-                (StatusCode::SERVICE_UNAVAILABLE, error.client_message()).into_response()
-            }
-            Self::Unauthenticated(error) => {
-                let mut response = (StatusCode::FORBIDDEN, error.client_message()).into_response();
-                mark_if_revoked(response.headers_mut(), &error);
-                response
-            }
-            Self::Invalid(text) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
-            Self::Forbidden(text) => (StatusCode::FORBIDDEN, text).into_response(),
-            Self::NotReady => StatusCode::NOT_FOUND.into_response(),
-            Self::Busy => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-            Self::Malformed => StatusCode::BAD_REQUEST.into_response(),
-            Self::BadRequest(text) => (StatusCode::BAD_REQUEST, text).into_response(),
-        }
-    }
 }
 
 /// Handles a bootstrap request. The token is in the body, so parsing before authentication is kept
