@@ -1,5 +1,6 @@
 //! The watched objects, which of them Torii's Gateways need, and what changed since the last round.
 
+mod definition;
 mod policies;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,10 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::{
-    CONTROLLER, Gateway, GatewayClass, KubernetesNamespace, ObjectRef,
-};
+use torii_resource::gateway_api::{CONTROLLER, GatewayClass, KubernetesNamespace};
 
+use super::GatewayPort;
 use super::backend_service::{SidecarInbounds, SliceEndpoints, with_endpoints};
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
@@ -18,7 +18,6 @@ use super::owner::ResourceOwner;
 use super::references::grants_secret;
 use super::selection::{ObjectLinks, Selection, neighbors};
 use super::watches::ClusterEvent;
-use super::{GatewayDefinition, GatewayPort};
 use crate::policy_ports::PortTarget;
 
 /// What may be out of date because of changes to the cache.
@@ -28,7 +27,7 @@ pub(super) struct CacheChanges {
     pub(super) resources: BTreeSet<WatchedKey>,
     /// Objects whose status may have to be written.
     pub(super) statuses: BTreeSet<WatchedKey>,
-    /// Gateways whose [`GatewayDefinition`] may have changed.
+    /// Gateways whose [definition](ClusterCache::definition) may have changed.
     pub(super) definitions: BTreeSet<WatchedKey>,
 }
 
@@ -161,40 +160,6 @@ impl ClusterCache {
             self.changes.statuses.insert(key.clone());
             self.changes.definitions.insert(key.clone());
         }
-    }
-
-    /// Adds the ports of a ListenerSet to its Gateway, or removes them.
-    fn count_ports(&mut self, gateways: &[WatchedKey], set: Option<&CachedObject>, is_added: bool) {
-        let Some(CachedObject::Api(set)) = set else {
-            return;
-        };
-        let https = policies::https_ports(set, None);
-        for gateway in gateways {
-            let mut counts = self.set_ports.remove(gateway).unwrap_or_default();
-            for port in &set.ports {
-                let entry = (*port, https.contains(port));
-                let before = counts.remove(&entry).unwrap_or_default();
-                let after = if is_added {
-                    before + 1
-                } else {
-                    before.saturating_sub(1)
-                };
-                if after > 0 {
-                    counts.insert(entry, after);
-                }
-            }
-            if !counts.is_empty() {
-                self.set_ports.insert(gateway.clone(), counts);
-            }
-            self.changes.definitions.insert(gateway.clone());
-        }
-    }
-
-    fn ports_of_sets(&self, gateway: &WatchedKey) -> impl Iterator<Item = &SetPort> {
-        self.set_ports
-            .get(gateway)
-            .into_iter()
-            .flat_map(BTreeMap::keys)
     }
 
     fn index_slice(&mut self, key: &WatchedKey, slice: &SliceEndpoints, is_present: bool) {
@@ -412,15 +377,6 @@ impl ClusterCache {
         spec.is_some_and(|spec| spec.controller_name == CONTROLLER)
     }
 
-    /// Returns the `parametersRef` of a selected class.
-    pub(super) fn class_reference(&self, name: &str) -> Option<ObjectRef> {
-        let key = WatchedKind::GatewayClass.key("", name);
-        if !self.selection.contains(&key) {
-            return None;
-        }
-        self.api_object(&key)?.spec::<GatewayClass>().parameters_ref
-    }
-
     /// Returns the control plane of a Gateway or ListenerSet, or `None` if it is not Torii's.
     pub(super) fn target_of(&self, key: &WatchedKey) -> Option<SyncTarget> {
         if key.kind == WatchedKind::GatewayClass {
@@ -432,31 +388,6 @@ impl ClusterCache {
             return Some(SyncTarget::Zone);
         }
         self.target_of(self.selection.parents(key).first()?)
-    }
-
-    /// Returns the definition of a Gateway, or `None` if it is not selected.
-    pub(super) fn definition(&self, key: &WatchedKey) -> Option<GatewayDefinition> {
-        if !self.selection.contains(key) {
-            return None;
-        }
-        let gateway = self.api_object(key)?;
-        let listening = self
-            .ports_of_sets(key)
-            .map(|(port, _)| port)
-            .chain(&gateway.ports);
-        let http3 = self.http3_ports(key, gateway);
-        let spec: Gateway = gateway.spec();
-        // Without the parameters of its class, the Deployment and the Service must stay as they are.
-        if self.is_lost_class(&WatchedKind::GatewayClass.key("", &spec.gateway_class_name)) {
-            return None;
-        }
-        Some(GatewayDefinition {
-            metadata: gateway.metadata.as_deref()?.clone(),
-            class_reference: self.class_reference(&spec.gateway_class_name),
-            spec,
-            ports: listening.copied().chain(http3).collect(),
-            failover_ports: self.failover_ports(key, gateway),
-        })
     }
 }
 

@@ -17,7 +17,7 @@
   read_by: {zone/kube/src/gateway_provisioner/references.rs: infrastructure.parameters_ref.as_ref()}
 - kinds: [GatewayClass]
   fields: [spec.parametersRef]
-  read_by: {zone/kube/src/gateway_api/cache.rs: .parameters_ref}
+  read_by: {zone/kube/src/gateway_api/cache/definition.rs: .parameters_ref}
 - kinds: [GlobalSecret]
   fields: [data]
   read_by: {common/auth/src/keyring.rs: secret.data}
