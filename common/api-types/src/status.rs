@@ -277,7 +277,7 @@ impl ReportedZone {
         let canaries = rollouts.iter().flatten();
         let canaries =
             canaries.flat_map(|report| report.canaries.iter().map(|id| (id, &report.rollout)));
-        let canaries = BTreeMap::from_iter(canaries);
+        let canaries: BTreeMap<_, _> = canaries.collect();
         for proxy in &mut self.proxies {
             proxy.rollout = canaries.get(&proxy.id).map(ToString::to_string);
         }

@@ -54,7 +54,9 @@ impl ApplyOptions {
             .owner
             .iter()
             .map(|owner| format!("owner={}", owner.as_str()));
-        let query = Vec::from_iter(owner.chain(flags.map(|(name, _)| format!("{name}=true"))));
+        let query: Vec<_> = owner
+            .chain(flags.map(|(name, _)| format!("{name}=true")))
+            .collect();
         let separator = if query.is_empty() { "" } else { "?" };
         format!("{path}{separator}{}", query.join("&"))
     }

@@ -255,7 +255,12 @@ impl RestClient {
             () = tokio::time::sleep(SLOW_REQUEST_THRESHOLD), if self.report_slow => {}
         }
         let reason = lock(&last_failure).take().unwrap_or_default();
-        let nodes = Vec::from_iter(self.nodes.transports.iter().map(HttpTransport::address));
+        let nodes: Vec<_> = self
+            .nodes
+            .transports
+            .iter()
+            .map(HttpTransport::address)
+            .collect();
         let notice = format!("waiting for {}{reason} …", nodes.join(", "));
         let _ = writeln!(std::io::stderr().lock(), "{}", sanitize::lines(&notice));
         response.await

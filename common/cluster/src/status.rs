@@ -157,7 +157,7 @@ mod tests {
                 disk: *disk,
                 ..ReportedNode::default()
             });
-            failure_tolerance(&Vec::from_iter(nodes), unreachable)
+            failure_tolerance(&nodes.collect::<Vec<_>>(), unreachable)
         };
         let unreachable = UnreachableVoter {
             name: "1".to_owned(),
@@ -187,7 +187,7 @@ mod tests {
         let problems = |disks: [DiskState; 3]| {
             let problems = disk_problems(&members, &(0..).zip(disks).collect());
             assert!(problems.iter().all(ReportedProblem::is_error));
-            Vec::from_iter(problems.iter().map(ToString::to_string))
+            problems.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let one = problems([healthy, stalled, healthy]);
         assert!(one.len() == 1 && one[0].starts_with("node 1: ") && one[0].contains("80 s"));

@@ -26,7 +26,7 @@ pub(crate) struct GatewayInstances<'a> {
 
 impl GatewayInstances<'_> {
     pub(crate) fn state(&self) -> StateLabel {
-        gateway_state(&Vec::from_iter(self.zones.values().flatten().copied()))
+        gateway_state(&self.zones.values().flatten().copied().collect::<Vec<_>>())
     }
 }
 
@@ -64,11 +64,15 @@ pub(crate) fn gateway_zones<'a>(
 ) -> Vec<GatewayZone<'a>> {
     let mut found = Vec::new();
     for zone in &status.zones {
-        let proxies = Vec::from_iter(zone.proxies.iter().filter(|proxy| {
-            proxy.gateway.as_ref().is_some_and(|gateway| {
-                wanted.is_none_or(|(mesh, name)| proxy.mesh() == mesh && gateway.name == name)
+        let proxies: Vec<_> = zone
+            .proxies
+            .iter()
+            .filter(|proxy| {
+                proxy.gateway.as_ref().is_some_and(|gateway| {
+                    wanted.is_none_or(|(mesh, name)| proxy.mesh() == mesh && gateway.name == name)
+                })
             })
-        }));
+            .collect();
         if !proxies.is_empty() {
             found.push(GatewayZone {
                 zone,
@@ -86,7 +90,7 @@ pub(crate) fn served_by<'a>(
     status: &'a Status,
     names: &[String],
 ) -> Vec<(&'a str, &'a ReportedProxy)> {
-    let names = BTreeSet::from_iter(names.iter().map(String::as_str));
+    let names: BTreeSet<_> = names.iter().map(String::as_str).collect();
     status
         .zones
         .iter()
@@ -261,7 +265,7 @@ pub(crate) mod tests {
         ]);
         status.zones[0].connected = Some(false);
         let zones = gateway_zones(&status, Some(("default", "edge")));
-        let names = Vec::from_iter(zones.iter().map(|entry| entry.zone.name.as_str()));
+        let names: Vec<_> = zones.iter().map(|entry| entry.zone.name.as_str()).collect();
         assert_eq!(names, ["west", "east", "down"]);
         assert!(gateway_zones(&status, Some(("other", "edge"))).is_empty());
     }

@@ -10,7 +10,7 @@ pub(crate) fn with_query(path: &str, parameters: &[(&str, &str)]) -> String {
     let present = parameters.iter().filter(|(_, value)| !value.is_empty());
     let pairs =
         present.map(|(name, value)| format!("{}={}", encode_segment(name), encode_segment(value)));
-    match Vec::from_iter(pairs).join("&") {
+    match pairs.collect::<Vec<_>>().join("&") {
         query if query.is_empty() => path.to_owned(),
         query => format!("{path}?{query}"),
     }
@@ -76,7 +76,10 @@ pub(crate) fn command(words: &[&str]) -> String {
             format!("'{}'", word.replace('\'', r"'\''"))
         }
     });
-    Vec::from_iter(quoted.filter(|word| !word.is_empty())).join(" ")
+    quoted
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ impl PageRequest {
         let kept = kept.map(|(key, value)| (key.as_str(), value.as_str()));
         links::with_query(
             self.uri.path(),
-            &Vec::from_iter(kept.chain([(name, value)])),
+            &kept.chain([(name, value)]).collect::<Vec<_>>(),
         )
     }
 

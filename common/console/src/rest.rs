@@ -122,14 +122,14 @@ impl LocalRestClient {
                 names.insert(key.name.as_str());
             }
         }
-        let mesh = match Vec::from_iter(meshes)[..] {
+        let mesh = match meshes.into_iter().collect::<Vec<_>>()[..] {
             [] => return Ok(Vec::new()),
             [mesh] => mesh,
             _ => "",
         };
         let (kinds, names) = (
-            Vec::from_iter(kinds).join(","),
-            Vec::from_iter(names).join(","),
+            kinds.into_iter().collect::<Vec<_>>().join(","),
+            names.into_iter().collect::<Vec<_>>().join(","),
         );
         let query = [
             ("kind", kinds.as_str()),

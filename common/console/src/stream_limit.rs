@@ -32,7 +32,7 @@ mod tests {
     fn user_at_limit_leaves_room_for_others_until_process_is_full() {
         let limit = StreamLimit::default();
         let exhaust = |user: &str| Vec::from_iter(std::iter::from_fn(|| limit.acquire(user)));
-        let mut users = Vec::from_iter((0..20).map(|user| exhaust(&user.to_string())));
+        let mut users: Vec<_> = (0..20).map(|user| exhaust(&user.to_string())).collect();
         assert_eq!([users[0].len(), users[1].len()], [MAX_PER_USER; 2]);
         assert_eq!(users.iter().map(Vec::len).sum::<usize>(), MAX_STREAMS);
         users[0].pop();

@@ -66,7 +66,7 @@ pub(crate) fn cells(row: Option<&TrafficRow>) -> Markup {
 
 /// Renders the totals of gateway rows that have a history, with their charts.
 pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
-    let rows = Vec::from_iter(report.rows.iter().filter(|row| !row.stale));
+    let rows: Vec<_> = report.rows.iter().filter(|row| !row.stale).collect();
     let steps = rows.iter().map(|row| row.history.len()).max().unwrap_or(0);
     // The points of all rows at each step, oldest first.
     let points: Vec<Vec<&TrafficPoint>> = (1..=steps)
@@ -78,7 +78,7 @@ pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
         })
         .collect();
     let series = |value: &dyn Fn(&[&TrafficPoint]) -> Option<f64>| {
-        Vec::from_iter(points.iter().map(|step| value(step)))
+        points.iter().map(|step| value(step)).collect::<Vec<_>>()
     };
     let sum = |step: &[&TrafficPoint], part: fn(&OutcomeCounts) -> u64| {
         step.iter().map(|point| part(&point.counts)).sum::<u64>()
@@ -142,8 +142,11 @@ pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
         ),
     ];
     let span = steps as u64 * report.step_seconds;
-    let marked = Vec::from_iter(marks.iter().filter(|mark| mark.age_seconds < span));
-    let stale = Vec::from_iter(report.zones.iter().filter(|zone| zone.stale));
+    let marked: Vec<_> = marks
+        .iter()
+        .filter(|mark| mark.age_seconds < span)
+        .collect();
+    let stale: Vec<_> = report.zones.iter().filter(|zone| zone.stale).collect();
     let ages = html! {
         p {
             @for zone in stale.iter().take(5) {
@@ -202,7 +205,7 @@ pub(crate) fn outcomes(counts: &OutcomeCounts) -> Markup {
     let parts = parts.into_iter().filter(|(.., count)| *count > 0);
     let parts =
         parts.map(|(class, label, count)| (class, label, percent(count, counts.requests())));
-    chart::shares("Responses", &Vec::from_iter(parts))
+    chart::shares("Responses", &parts.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

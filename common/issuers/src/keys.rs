@@ -79,7 +79,7 @@ async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_k
         let candidates = RunningRollout::in_zone(&view)
             .filter_map(|rollout| torii_rollout::preview(&view, rollout.changes(&view)));
         let staged = candidates.flat_map(|(candidate, _)| jobs(&candidate));
-        let jobs = BTreeMap::from_iter(staged.chain(jobs(&view)));
+        let jobs: BTreeMap<_, _> = staged.chain(jobs(&view)).collect();
         retained.retain(|key| !jobs.contains_key(key));
         let unused = view.list(METADATA).filter(|metadata| {
             !jobs.contains_key(&metadata.key) && !retained.contains(&metadata.key)

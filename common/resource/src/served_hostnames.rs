@@ -139,7 +139,7 @@ pub fn also_affected<'a, I: Iterator<Item = &'a Resource>>(
             .flat_map(|other| declared(kind, &other.spec))
             .collect();
     }
-    let all_listeners = || Vec::from_iter(gateways().flat_map(listeners));
+    let all_listeners = || gateways().flat_map(listeners).collect::<Vec<_>>();
     if kind == MeshGatewayRoute::DESCRIPTOR.name {
         let listeners = all_listeners();
         let mut affected = served_on(spec, &listeners);

@@ -215,7 +215,7 @@ fn share(stages: &[Stage], counts: impl Fn(&Stage) -> bool) -> f64 {
 }
 
 fn median(stages: &[Stage], time: impl Fn(&Stage) -> usize) -> usize {
-    let mut times = Vec::from_iter(stages.iter().map(time));
+    let mut times: Vec<_> = stages.iter().map(time).collect();
     *times.select_nth_unstable(stages.len() / 2).1
 }
 

@@ -62,7 +62,7 @@ impl Rollout {
         let is_idle = !rollouts
             .iter()
             .any(|rollout| is_ready(rollout) && rollout.has_started);
-        let stored = LazyCell::new(|| Vec::from_iter(stored));
+        let stored = LazyCell::new(|| stored.into_iter().collect::<Vec<_>>());
         let last_run = |rollout: &Self| {
             let of_source = stored.iter().filter(|other| other.has_same_source(rollout));
             of_source
@@ -325,7 +325,7 @@ impl Rollout {
 
     /// Keeps the evidence with which the rollout ends, within limits that no zone can exceed.
     fn keep_zones(&mut self, zones: &[RolloutZoneStatus]) {
-        let mut zones = Vec::from_iter(zones);
+        let mut zones: Vec<_> = zones.iter().collect();
         zones.sort_by_key(|zone| (!zone.state.ends_attempt(), zone.state == State::Unaffected));
         let kept = zones.into_iter().take(MAX_LISTED).map(|zone| {
             let kept = RolloutZoneStatus {
@@ -398,7 +398,12 @@ impl Rollout {
     pub fn complete(&mut self, now: Timestamp) {
         let mut message = "the change is stored, and all proxies get it".to_owned();
         if !self.status.expected.is_empty() {
-            let names = Vec::from_iter(self.status.expected.iter().map(ToString::to_string));
+            let names: Vec<_> = self
+                .status
+                .expected
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             message += &format!(". Expected signals: {}", names.join(", "));
         }
         if !self.status.unverified.is_empty() {

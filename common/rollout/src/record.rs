@@ -226,11 +226,10 @@ impl Rollout {
             outcome: document.outcome(),
         });
         self.status.resources = resources.collect();
-        self.digests = Vec::from_iter(
-            documents
-                .iter()
-                .map(|document| ResourceDigests::new(view, document)),
-        );
+        self.digests = documents
+            .iter()
+            .map(|document| ResourceDigests::new(view, document))
+            .collect::<Vec<_>>();
         self.epoch = view.epoch();
     }
 

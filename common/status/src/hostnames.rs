@@ -157,7 +157,7 @@ pub fn hostnames_only_in<'a>(
             lost.remove(&*entry.hostname);
         }
     }
-    Vec::from_iter(lost)
+    lost.into_iter().collect()
 }
 
 /// Returns the references to the backends that requests would lose if `drained` were drained. Either

@@ -239,7 +239,12 @@ impl ResourceScope {
                 };
                 vec![with_origin(false), with_origin(true)]
             }
-            _ => Vec::from_iter(self.object.clone().filter(ApiObjectId::is_route)),
+            _ => self
+                .object
+                .clone()
+                .filter(ApiObjectId::is_route)
+                .into_iter()
+                .collect::<Vec<_>>(),
         }
     }
 

@@ -60,7 +60,7 @@ pub fn format_labels(labels: &[(&str, &str)]) -> String {
     let labels = labels
         .iter()
         .map(|(name, value)| format!("{name}=\"{}\"", sanitize_label_value(value)));
-    Vec::from_iter(labels).join(",")
+    labels.collect::<Vec<_>>().join(",")
 }
 
 /// Appends metrics in the Prometheus text format.

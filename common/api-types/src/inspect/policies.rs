@@ -118,7 +118,7 @@ pub struct MatchedDataplanes {
 
 impl FromIterator<MatchedDataplane> for MatchedDataplanes {
     fn from_iter<I: IntoIterator<Item = MatchedDataplane>>(items: I) -> Self {
-        let items = Vec::from_iter(items);
+        let items: Vec<_> = items.into_iter().collect();
         Self {
             total: items.len(),
             items,

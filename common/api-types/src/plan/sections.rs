@@ -17,7 +17,7 @@ pub struct PlanSection {
 fn section(title: &str, lines: impl IntoIterator<Item = String>) -> PlanSection {
     PlanSection {
         title: title.to_owned(),
-        lines: Vec::from_iter(lines),
+        lines: lines.into_iter().collect(),
     }
 }
 
@@ -101,7 +101,9 @@ fn counted(count: u64, noun: &str) -> String {
 
 fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
     let changed = effect.changed.iter();
-    let changed = Vec::from_iter(changed.map(|(noun, count)| counted(*count as u64, noun)));
+    let changed: Vec<_> = changed
+        .map(|(noun, count)| counted(*count as u64, noun))
+        .collect();
     let (zones, changed) = (effect.zones.join(", "), changed.join(", "));
     let mut lines = vec![format!("{} in {zones}: changes {changed}", effect.gateway)];
     let drains = effect.drains.iter();
@@ -188,7 +190,7 @@ fn describe_replay(replay: &Replay) -> Vec<String> {
         let (request, parts, zones) = (request(group), parts.join("; "), group.zones.join(", "));
         format!("{share:>6}  {request:width$}  {parts}  ({zones})")
     });
-    let mut lines = Vec::from_iter(groups);
+    let mut lines: Vec<_> = groups.collect();
     let listed = replay.groups.iter().map(|group| group.requests);
     let omitted = listed.fold(replay.changed, u64::saturating_sub);
     if omitted > 0 {

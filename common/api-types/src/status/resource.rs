@@ -167,7 +167,10 @@ impl ResourceStatus {
         });
         let mut seen = BTreeSet::new();
         let distinct = lines.filter(|line| seen.insert(line.clone()));
-        Vec::from_iter(distinct.take(MAX_LISTED_PROBLEMS)).join("; ")
+        distinct
+            .take(MAX_LISTED_PROBLEMS)
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 }
 

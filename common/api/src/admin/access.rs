@@ -125,7 +125,7 @@ pub(crate) async fn check(request: AuthenticatedRequest) -> Result<Response, Pro
     let allowed = permissions.decide(verb, &target, |grant| {
         sources.insert(format!("role {} in binding {}", grant.role, grant.binding));
     });
-    let reason = match (allowed, Vec::from_iter(sources)) {
+    let reason = match (allowed, sources.into_iter().collect::<Vec<_>>()) {
         (false, _) => permissions
             .missing_rule(&verb.to_string(), &target, "do this")
             .to_string(),

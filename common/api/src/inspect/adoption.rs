@@ -175,7 +175,11 @@ fn review_gateways(view: &View, mesh: &str, proxies: &[&Resource]) -> Vec<Adopti
             }
             DataplanePolicies::MeshGatewayDataplane { gateway, .. } => {
                 let ports = policies.ports_without_routes(proxy);
-                let ports = Vec::from_iter(ports.iter().map(u32::to_string)).join(", ");
+                let ports = ports
+                    .iter()
+                    .map(u32::to_string)
+                    .collect::<Vec<_>>()
+                    .join(", ");
                 let name = gateway.name;
                 (!ports.is_empty())
                     .then(|| format!("MeshGateway {name} has no route for port {ports}"))?

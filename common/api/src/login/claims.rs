@@ -113,7 +113,7 @@ impl ClaimRules {
     }
 
     fn groups(&self, claims: &Value) -> Result<Vec<String>, String> {
-        let mut groups = BTreeSet::from_iter(self.groups.iter().cloned());
+        let mut groups: BTreeSet<_> = self.groups.iter().cloned().collect();
         for group in self
             .groups_claim
             .iter()
@@ -137,7 +137,7 @@ impl ClaimRules {
                 groups.len()
             ));
         }
-        Ok(Vec::from_iter(groups))
+        Ok(groups.into_iter().collect::<Vec<_>>())
     }
 }
 
@@ -158,7 +158,7 @@ fn values(claims: &Value, claim: &str) -> Vec<String> {
     };
     match find(claims, claim) {
         Some(Value::Array(items)) => items.iter().filter_map(text).collect(),
-        value => Vec::from_iter(value.and_then(text)),
+        value => value.and_then(text).into_iter().collect::<Vec<_>>(),
     }
 }
 
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn refusal_names_claim() {
-        let many = Vec::from_iter((0..1000).map(|number| number.to_string()));
+        let many: Vec<_> = (0..1000).map(|number| number.to_string()).collect();
         for (claim, value, reason) in [
             ("project", json!({"path": "acme-fan/shop"}), "/project/path"),
             ("project", json!(null), "/project/path"),

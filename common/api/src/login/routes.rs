@@ -210,11 +210,10 @@ impl LoginState {
         if let (Some(provider), None) = (named.next(), named.next()) {
             return Ok(provider);
         }
-        let names = Vec::from_iter(
-            providers
-                .interactive()
-                .map(|provider| &*provider.config.name),
-        );
+        let names: Vec<_> = providers
+            .interactive()
+            .map(|provider| &*provider.config.name)
+            .collect();
         Err(LoginError::Request(match names.as_slice() {
             [] => "only CI jobs can log in here, with `torii login --id-token-file`".to_owned(),
             names => format!("select one of these with --provider: {}", names.join(", ")),

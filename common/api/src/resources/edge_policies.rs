@@ -105,7 +105,10 @@ fn has_host_of_tenant(resource: &Resource, stored: Option<&Resource>, is_tenant:
     let hosts = |resource: &Resource| {
         let spec = serde_json::from_slice(&resource.spec).unwrap_or_default();
         let references = gateway_api::host_references(&spec);
-        Vec::from_iter(references.iter().map(|reference| reference["name"].clone()))
+        references
+            .iter()
+            .map(|reference| reference["name"].clone())
+            .collect::<Vec<_>>()
     };
     match stored {
         _ if !gateway_api::is_kind(resource.key.kind.as_str()) => false,

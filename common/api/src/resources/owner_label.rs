@@ -84,7 +84,7 @@ impl BatchOwner {
         scope: PruneScope<'_>,
         requested: &[WriteIntent],
     ) -> Result<Vec<WriteIntent>, Problem> {
-        let skipped = BTreeSet::from_iter(self.skipped.iter().filter_map(kind_and_name));
+        let skipped: BTreeSet<_> = self.skipped.iter().filter_map(kind_and_name).collect();
         let absent = self.absent(scope, requested);
         let deleted = absent.filter(|stored| scope.exemption(stored).is_none());
         let deletes = deleted.map(|stored| {
@@ -127,7 +127,7 @@ impl BatchOwner {
         scope: PruneScope<'a>,
         requested: &'a [WriteIntent],
     ) -> impl Iterator<Item = &'a Arc<Resource>> {
-        let requested = BTreeSet::from_iter(requested.iter().map(WriteIntent::key));
+        let requested: BTreeSet<_> = requested.iter().map(WriteIntent::key).collect();
         let kinds = registry::KINDS.iter().map(|kind| &kind.descriptor);
         kinds
             .filter(move |kind| {
@@ -254,7 +254,7 @@ pub(crate) fn record_changes(
         .collect();
     let pruning = batch_owner.filter(|owner| owner.prune);
     let pruning = pruning.map(|owner| owner.name.as_str());
-    let owners = BTreeSet::from_iter(gaining.iter().copied().chain(pruning));
+    let owners: BTreeSet<_> = gaining.iter().copied().chain(pruning).collect();
     let changes = owners.into_iter().map(|owner| {
         let key = record_key(owner);
         let mut change = match view.get(&key) {

@@ -297,7 +297,9 @@ impl Admission<'_> {
         budget::enforce(api, principal, view, &whole.changes)?;
         protection::enforce(api, principal, view, &mut whole, Delivery::Staged)?;
         let requested = whole.changes.iter().take(intents.len()).cloned();
-        let results = Vec::from_iter(requested.map(|change| write::dry_run_result(view, change)));
+        let results: Vec<_> = requested
+            .map(|change| write::dry_run_result(view, change))
+            .collect();
         let (mut secrets, mut errors) = (Vec::new(), Vec::new());
         for (index, (intent, result)) in intents.iter().zip(&results).enumerate() {
             let reason = match (Staging::of(&result.key), result.outcome) {
@@ -324,7 +326,10 @@ impl Admission<'_> {
         if !errors.is_empty() {
             return Err(BatchError::Intents(errors));
         }
-        let intents = BTreeMap::from_iter(intents.iter().map(|intent| (intent.key(), &intent.op)));
+        let intents: BTreeMap<_, _> = intents
+            .iter()
+            .map(|intent| (intent.key(), &intent.op))
+            .collect();
         let after = view.preview(whole, now).map_err(Problem::from)?;
         let changes = after.iter().flat_map(|(_, batch)| &batch.changes);
         let documents =

@@ -123,9 +123,10 @@ fn plan(
     if command == RolloutCommand::Retry {
         return Admission { api, view, now }.retry(&request.principal, rollout);
     }
-    Ok(Vec::from_iter(
-        (rollout != before).then(|| rollout.to_change(view)),
-    ))
+    Ok((rollout != before)
+        .then(|| rollout.to_change(view))
+        .into_iter()
+        .collect::<Vec<_>>())
 }
 
 /// Plans a command for the rollout of the global control plane, which the zone may be cut off from.
@@ -155,9 +156,10 @@ fn plan_in_zone(
         state,
         message,
     ));
-    Ok(Vec::from_iter(
-        (!status.phase.is_finished()).then(|| verdict.put(view, name)),
-    ))
+    Ok((!status.phase.is_finished())
+        .then(|| verdict.put(view, name))
+        .into_iter()
+        .collect::<Vec<_>>())
 }
 
 /// Adds the resources that a rollout stages to the audit event of the request.
@@ -174,7 +176,7 @@ pub(crate) async fn settle(store: &Store, name: &str) -> View {
         loop {
             let view = store.view();
             let stored = Rollout::get(&view, name)?;
-            let mut all = Vec::from_iter(Rollout::unfinished(&view));
+            let mut all: Vec<_> = Rollout::unfinished(&view).collect();
             let next = Rollout::start_next(&mut all, Rollout::list(&view), clock::now())?;
             if next.status.name != name || stored.has_started && !stored.is_promoted {
                 return Some(());

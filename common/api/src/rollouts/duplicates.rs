@@ -9,7 +9,7 @@ use torii_rollout::{Document, Record as _, Rollout};
 use torii_store::View;
 
 pub(super) fn newest_first(view: &View) -> Vec<Rollout> {
-    let mut all = Vec::from_iter(Rollout::list(view));
+    let mut all: Vec<_> = Rollout::list(view).collect();
     all.sort_by_key(|rollout| {
         (
             rollout.status.phase.is_finished(),

@@ -92,34 +92,36 @@ impl RolloutReader {
             .decoded
             .values()
             .filter_map(|(revision, rollout)| Some((*revision, rollout.as_ref()?)));
-        let mut items = Vec::from_iter(visible.map(|(revision, rollout)| {
-            let mut status = rollout.status.clone();
-            if rollout.has_started && !status.phase.is_finished() {
-                status.zones = rollout.zone_statuses(&zones, clock::now());
-            } else if rollout.has_started
-                && status.phase != RolloutPhase::Completed
-                && *self.api.mode == Mode::Global
-            {
-                for behind in rollout.zones_without_rollback(&zones, revision, clock::now()) {
-                    status.message += &format!(". Zone {}: {}", behind.zone, behind.message);
-                    status.zones.retain(|zone| zone.zone != behind.zone);
-                    status.zones.insert(0, behind);
+        let mut items: Vec<_> = visible
+            .map(|(revision, rollout)| {
+                let mut status = rollout.status.clone();
+                if rollout.has_started && !status.phase.is_finished() {
+                    status.zones = rollout.zone_statuses(&zones, clock::now());
+                } else if rollout.has_started
+                    && status.phase != RolloutPhase::Completed
+                    && *self.api.mode == Mode::Global
+                {
+                    for behind in rollout.zones_without_rollback(&zones, revision, clock::now()) {
+                        status.message += &format!(". Zone {}: {}", behind.zone, behind.message);
+                        status.zones.retain(|zone| zone.zone != behind.zone);
+                        status.zones.insert(0, behind);
+                    }
                 }
-            }
-            if status.from_global {
-                // The global control plane may not know yet.
-                let verdict = ZoneVerdict::current(view, &status);
-                if let Some(verdict) = verdict.filter(|verdict| verdict.state.ends_attempt()) {
-                    let mut ended = rollout.clone();
-                    ended.advance(&[verdict], false, clock::now());
-                    status = ended.status;
+                if status.from_global {
+                    // The global control plane may not know yet.
+                    let verdict = ZoneVerdict::current(view, &status);
+                    if let Some(verdict) = verdict.filter(|verdict| verdict.state.ends_attempt()) {
+                        let mut ended = rollout.clone();
+                        ended.advance(&[verdict], false, clock::now());
+                        status = ended.status;
+                    }
                 }
-            }
-            if let Some(filter) = &filter {
-                filter.rollout(&mut status);
-            }
-            status
-        }));
+                if let Some(filter) = &filter {
+                    filter.rollout(&mut status);
+                }
+                status
+            })
+            .collect();
         items.sort_by_key(|status| Reverse(status.created_at));
         RolloutList { items }
     }

@@ -66,7 +66,7 @@ impl Reconciler for RolloutReconciler {
 
     fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
         let mut plan = ReconcilePlan::default();
-        let stored = Vec::from_iter(Rollout::unfinished(view));
+        let stored: Vec<_> = Rollout::unfinished(view).collect();
         let mut rollouts = stored.clone();
         for rollout in &mut rollouts {
             rollout.finish_if_obsolete(view, now);
@@ -155,12 +155,12 @@ fn refuse(rollout: &mut Rollout, problem: &Problem, now: Timestamp) {
 
 /// Returns the deletes of the finished rollouts beyond the limits.
 fn expired(view: &View) -> Vec<Change> {
-    let mut all = Vec::from_iter(view.list(Rollout::KIND));
+    let mut all: Vec<_> = view.list(Rollout::KIND).collect();
     all.sort_by_key(|record| Reverse((record.modified.revision, record.created.time)));
     let finished = all.into_iter().filter_map(|record| {
         let group = Rollout::finished_group(record)?;
         let documents = view.get(&RolloutDocuments::key(&record.key.name));
-        let both = Vec::from_iter(documents.into_iter().chain([record]));
+        let both: Vec<_> = documents.into_iter().chain([record]).collect();
         let bytes = both.iter().map(|stored| stored.spec.len()).sum::<usize>();
         Some((group, bytes, both))
     });
@@ -175,12 +175,14 @@ fn expired(view: &View) -> Vec<Change> {
 /// another that was rolled back.
 fn beyond_limits<'a, T>(newest_first: impl Iterator<Item = (&'a str, usize, T)>) -> Vec<T> {
     let mut totals = BTreeMap::<_, (usize, usize)>::new();
-    let mut ranked = Vec::from_iter(newest_first.map(|(group, size, rollout)| {
-        let (count, bytes) = totals.entry(group).or_default();
-        (*count, *bytes) = (*count + 1, *bytes + size);
-        let share = (*count * (MAX_FINISHED_BYTES / MAX_FINISHED)).max(*bytes);
-        (share, size, rollout)
-    }));
+    let mut ranked: Vec<_> = newest_first
+        .map(|(group, size, rollout)| {
+            let (count, bytes) = totals.entry(group).or_default();
+            (*count, *bytes) = (*count + 1, *bytes + size);
+            let share = (*count * (MAX_FINISHED_BYTES / MAX_FINISHED)).max(*bytes);
+            (share, size, rollout)
+        })
+        .collect();
     ranked.sort_by_key(|(share, ..)| *share);
     let (mut count, mut bytes, mut deleted) = (0, 0, Vec::new());
     for (_, size, rollout) in ranked {
@@ -202,7 +204,7 @@ mod tests {
         for (count, size, kept) in [(10, 4 << 20, 7), (40, 1, 30)] {
             let busy = (0..count).map(|age| ("busy", size, Some(age)));
             let other = std::iter::repeat_n(("other", 1_000, None), 20);
-            let expected = Vec::from_iter((kept..count).map(Some));
+            let expected: Vec<_> = (kept..count).map(Some).collect();
             assert_eq!(beyond_limits(busy.chain(other)), expected, "{size}");
         }
     }

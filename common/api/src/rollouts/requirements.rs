@@ -76,7 +76,7 @@ impl<'a> Strategies<'a> {
         let required = documents
             .iter()
             .map(|document| (&document.key, self.required_for(&document.key)));
-        let required = Vec::from_iter(required.filter(|(_, names)| !names.is_empty()));
+        let required: Vec<_> = required.filter(|(_, names)| !names.is_empty()).collect();
         let unmet = |name| required.iter().find(|(_, names)| !names.contains(&name));
         let of_first = required
             .iter()
@@ -260,7 +260,7 @@ fn staging_rollouts<'a>(
     view: &View,
     keys: impl Iterator<Item = &'a ResourceKey>,
 ) -> impl Iterator<Item = (Rollout, ResourceKey)> {
-    let keys = LazyCell::new(|| BTreeSet::from_iter(keys));
+    let keys = LazyCell::new(|| keys.into_iter().collect::<BTreeSet<_>>());
     Rollout::unfinished(view).filter_map(move |rollout| {
         let key = rollout.keys().find(|key| keys.contains(key))?.clone();
         Some((rollout, key))

@@ -246,12 +246,15 @@ impl Wait {
             .values()
             .any(|(resource, _)| !permissions.can_read(resource));
         // A Secret or ConfigMap is in effect when the policies that read it are.
-        let readers = Vec::from_iter(resources.iter().flat_map(|(key, (_, write))| {
-            let is_changed = *write != WriteKind::Unchanged;
-            edge_policies::readers(view, key)
-                .into_iter()
-                .map(move |policy| (policy, is_changed))
-        }));
+        let readers: Vec<_> = resources
+            .iter()
+            .flat_map(|(key, (_, write))| {
+                let is_changed = *write != WriteKind::Unchanged;
+                edge_policies::readers(view, key)
+                    .into_iter()
+                    .map(move |policy| (policy, is_changed))
+            })
+            .collect();
         for (policy, is_changed) in readers {
             let entry = resources.entry(policy.key.clone());
             let (_, write) = entry.or_insert_with(|| (Arc::clone(policy), WriteKind::Unchanged));

@@ -93,7 +93,7 @@ pub(super) async fn list(
             .values()
             .filter(|status| selection.contains(&status.resource))
             .filter_map(|status| visible(status, filter.as_ref()));
-        Json(Vec::from_iter(shown)).into_response()
+        Json(shown.collect::<Vec<_>>()).into_response()
     };
     Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, respond).await?)
 }

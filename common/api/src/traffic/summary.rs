@@ -65,7 +65,7 @@ pub(super) fn summarize(
         }
         zones.push(zone);
     }
-    let mut sums = Vec::from_iter(sums);
+    let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by(|(_, a), (_, b)| b.shown().rate.total_cmp(&a.shown().rate));
     let limit = query.limit.map_or(usize::MAX, |limit| limit as usize);
     TrafficReport {
@@ -129,7 +129,11 @@ fn add_gateway<'a>(
         }
         return;
     }
-    let routes = Vec::from_iter(query.route.iter().flat_map(|names| names.split(',')));
+    let routes: Vec<_> = query
+        .route
+        .iter()
+        .flat_map(|names| names.split(','))
+        .collect();
     for series in &gateway.series {
         if !routes.is_empty() && !routes.contains(&RouteName::parse(&series.route).name) {
             continue;

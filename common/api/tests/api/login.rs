@@ -100,7 +100,9 @@ async fn operations_that_document_no_token_are_public_only_with_provider() {
     let without = Fixture::global().await;
     let document = without.get("/torii/openapi.json").await.json();
     let paths = document["paths"].as_object().unwrap().iter();
-    let public = Vec::from_iter(paths.filter(|(_, path)| path["post"]["security"] == json!([{}])));
+    let public: Vec<_> = paths
+        .filter(|(_, path)| path["post"]["security"] == json!([{}]))
+        .collect();
     assert_eq!(public.len(), 3);
     for (path, item) in public {
         let anonymous = || request("POST", path, Some("{}"), &[("authorization", "")]);

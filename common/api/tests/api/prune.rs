@@ -34,7 +34,11 @@ async fn send(
     documents: &[Value],
     headers: &[(&str, &str)],
 ) -> TestResponse {
-    let body = Vec::from_iter(documents.iter().map(Value::to_string)).join("\n---\n");
+    let body = documents
+        .iter()
+        .map(Value::to_string)
+        .collect::<Vec<_>>()
+        .join("\n---\n");
     let path = format!("/torii/resources?{query}");
     fixture
         .send(request("PUT", &path, Some(&body), headers))

@@ -21,7 +21,7 @@ pub(crate) fn node_keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = 
 
 /// Returns `keys` with `key`, which is the newest unless it already has a place.
 pub(super) fn with_key<'a>(keys: impl IntoIterator<Item = &'a str>, key: &'a str) -> Vec<&'a str> {
-    let mut keys = Vec::from_iter(keys);
+    let mut keys: Vec<_> = keys.into_iter().collect();
     if !keys.contains(&key) {
         keys.insert(0, key);
     }

@@ -134,7 +134,7 @@ fn statistics(request: &PageRequest, stats: &Value) -> Markup {
     // Histograms and texts have no number.
     let all = items(&stats["stats"])
         .filter_map(|stat| Some((stat["name"].as_str()?, stat["value"].as_u64()?)));
-    let found = Vec::from_iter(all.filter(|(name, _)| name.contains(&search)));
+    let found: Vec<_> = all.filter(|(name, _)| name.contains(&search)).collect();
     let (shown, pager) = paged(request, "stats", PAGE_SIZE, &found);
     let table = html! {
         @if shown.is_empty() {

@@ -133,13 +133,12 @@ async fn explain_in_zones(
     }
     let omitted = zones.len().saturating_sub(fleet::MAX_QUERIED_ZONES);
     zones.truncate(fleet::MAX_QUERIED_ZONES);
-    let queries = Vec::from_iter(
-        zones
-            .iter()
-            .map(|gateway_zone| explain(user, &body, &gateway_zone.zone.name)),
-    );
+    let queries: Vec<_> = zones
+        .iter()
+        .map(|gateway_zone| explain(user, &body, &gateway_zone.zone.name))
+        .collect();
     let results = join_all(queries).await;
-    let mut results = Vec::from_iter(zones.iter().zip(results));
+    let mut results: Vec<_> = zones.iter().zip(results).collect();
     results.sort_by_key(|(_, result)| {
         result
             .as_ref()
@@ -209,7 +208,12 @@ fn request_body(form: &ExplainForm) -> Result<String, ConsoleError> {
 
 fn render(explanation: &Explanation) -> Markup {
     let outcome = &explanation.outcome;
-    let backends = Vec::from_iter(outcome.backends().iter().map(backend_name)).join(", ");
+    let backends = outcome
+        .backends()
+        .iter()
+        .map(backend_name)
+        .collect::<Vec<_>>()
+        .join(", ");
     let (title, detail) = match outcome {
         RequestOutcome::Closed { reason } => {
             ("The connection is closed".to_owned(), reason.clone())
@@ -244,7 +248,12 @@ fn render(explanation: &Explanation) -> Markup {
     };
     let route = (
         explanation.route.chosen.as_ref().map(choice),
-        Vec::from_iter(explanation.route.others.iter().map(choice)),
+        explanation
+            .route
+            .others
+            .iter()
+            .map(choice)
+            .collect::<Vec<_>>(),
     );
     let steps = html! {
         ol.steps {

@@ -92,11 +92,10 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     };
 
     let (shown, zone_pager) = paged(&request, "zones", fleet::MAX_QUERIED_ZONES, &zones);
-    let queries = Vec::from_iter(
-        shown
-            .iter()
-            .map(|gateway_zone| read_routes(&request, gateway_zone)),
-    );
+    let queries: Vec<_> = shown
+        .iter()
+        .map(|gateway_zone| read_routes(&request, gateway_zone))
+        .collect();
     let results = join_all(queries).await;
     // After the zones have responded, so that all figures are of the same moment.
     let mut totals = read(&[("history", "true")]).await?;
@@ -115,7 +114,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     }
     let mut route_traffic = RouteTraffic::default();
     if !names.is_empty() {
-        let names = Vec::from_iter(names).join(",");
+        let names = names.into_iter().collect::<Vec<_>>().join(",");
         route_traffic.listeners = read(&[("level", "listener")]).await?.rows;
         route_traffic.routes = read(&[("level", "route"), ("route", &names)]).await?.rows;
         route_traffic.backends = read(&[("level", "backend")]).await?.rows;
@@ -133,11 +132,10 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .iter()
         .filter_map(|result| result.as_ref().err())
         .find(|error| error.status == StatusCode::FORBIDDEN);
-    let ids = BTreeSet::from_iter(
-        proxies
-            .iter()
-            .map(|(zone, proxy)| (*zone, proxy.id.as_str())),
-    );
+    let ids: BTreeSet<_> = proxies
+        .iter()
+        .map(|(zone, proxy)| (*zone, proxy.id.as_str()))
+        .collect();
     keys.extend([
         ResourceKey::new("MeshGateway", &mesh, &name),
         ResourceKey::new("Gateway", "", &name),
@@ -176,9 +174,9 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         &zone,
     ]);
     let page = ConsolePage {
-        summary: badge(fleet::gateway_state(&Vec::from_iter(
-            proxies.iter().map(|(_, proxy)| *proxy),
-        ))),
+        summary: badge(fleet::gateway_state(
+            &proxies.iter().map(|(_, proxy)| *proxy).collect::<Vec<_>>(),
+        )),
         actions: html! {
             (zone_selector(&request, &status, &gateway))
             @if let Some(definition) = definition { a.button href=(links::listed(definition)) { (definition.kind) " YAML" } }
@@ -263,8 +261,11 @@ fn route_cards(
     states: &RouteStates<'_>,
 ) -> Markup {
     let list = &zones[0].list;
-    let names =
-        Vec::from_iter(zones.iter().map(|zone_routes| zone_routes.zone.as_str())).join(", ");
+    let names = zones
+        .iter()
+        .map(|zone_routes| zone_routes.zone.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     let aside = html! {
         @if list.rollout.is_some() { (widgets::version(list.rollout.as_deref())) }
         span.muted { (count(list.total, "route", "routes")) " in " (names) }

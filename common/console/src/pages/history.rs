@@ -60,10 +60,12 @@ pub(super) async fn marks(request: &PageRequest, latest: u64) -> Vec<RevisionMar
     records.retain(is_by_user);
     let now = Timestamp::now();
     let marks = records.iter().skip(records.len().saturating_sub(MAX_MARKS));
-    Vec::from_iter(marks.map(|record| RevisionMark {
-        revision: record.revision.0,
-        age_seconds: u64::try_from(now.duration_since(record.time).as_secs()).unwrap_or(0),
-    }))
+    marks
+        .map(|record| RevisionMark {
+            revision: record.revision.0,
+            age_seconds: u64::try_from(now.duration_since(record.time).as_secs()).unwrap_or(0),
+        })
+        .collect()
 }
 
 fn is_by_user(record: &AuditRecord) -> bool {

@@ -66,12 +66,11 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
 
 /// Renders the state of each gateway in each zone, worst first.
 fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Markup {
-    let mut zones = Vec::from_iter(
-        status
-            .zones
-            .iter()
-            .map(|zone| (fleet::zone_state(status, zone), zone)),
-    );
+    let mut zones: Vec<_> = status
+        .zones
+        .iter()
+        .map(|zone| (fleet::zone_state(status, zone), zone))
+        .collect();
     zones.sort_by_key(|((tone, _), _)| Reverse(*tone));
     let mut all_gateways = fleet::gateways(&status.zones);
     all_gateways.sort_by_cached_key(|gateway| Reverse(gateway.state().0));
@@ -141,7 +140,9 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
 fn hostnames(request: &PageRequest, status: &Status) -> Markup {
     let entries = &status.hostnames;
     let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
-    let mut rows = Vec::from_iter(entries.chunk_by(|left, right| left.hostname == right.hostname));
+    let mut rows: Vec<_> = entries
+        .chunk_by(|left, right| left.hostname == right.hostname)
+        .collect();
     let search = request.parameter("q");
     rows.retain(|row| row[0].hostname.contains(&search));
     rows.sort_by_key(|row| Reverse(row.iter().map(|entry| entry.state).max()));
@@ -184,7 +185,7 @@ fn hostnames(request: &PageRequest, status: &Status) -> Markup {
 
 fn members(status: &Status) -> Markup {
     let round_trip = |name: &str| status.raft.as_ref()?.round_trip_ms.get(name);
-    let mut nodes = Vec::from_iter(&status.nodes);
+    let mut nodes: Vec<_> = status.nodes.iter().collect();
     nodes.sort_by_key(|node| &node.name);
     let table = html! {
         table { tbody {
@@ -221,7 +222,7 @@ fn members(status: &Status) -> Markup {
 }
 
 fn expirations(status: &Status) -> Markup {
-    let mut expirations = Vec::from_iter(&status.expirations);
+    let mut expirations: Vec<_> = status.expirations.iter().collect();
     expirations.sort_by_key(|next| next.expires_at);
     let table = html! {
         table.expirations { tbody {

@@ -178,9 +178,9 @@ fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> M
     let all = types
         .into_iter()
         .flat_map(|(kind, all)| all.iter().map(move |(name, value)| (kind, name, value)));
-    let found = Vec::from_iter(
-        all.filter(|(.., value)| search.is_empty() || value.to_string().contains(search)),
-    );
+    let found: Vec<_> = all
+        .filter(|(.., value)| search.is_empty() || value.to_string().contains(search))
+        .collect();
     let (shown, pager) = paged(request, "offset", 15, &found);
     let list = html! {
         @if shown.is_empty() { (empty("Nothing matches", "The search is case-sensitive and covers field names and values.")) }
@@ -203,12 +203,11 @@ fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> M
 }
 
 fn certificates(request: &PageRequest, config: &ProxyConfig) -> Markup {
-    let all = Vec::from_iter(
-        config
-            .secrets
-            .iter()
-            .filter_map(|(name, secret)| Some((name, certificate(secret)?))),
-    );
+    let all: Vec<_> = config
+        .secrets
+        .iter()
+        .filter_map(|(name, secret)| Some((name, certificate(secret)?)))
+        .collect();
     let (shown, pager) = paged(request, "certificates", 10, &all);
     let table = html! {
         table {

@@ -204,7 +204,7 @@ async fn affected(
     }
     let path = format!("{}/_resources/dataplanes?consistency=stale", address.path());
     let list: ResourceList<Value> = request.rest.get(&path).await?;
-    let found = Vec::from_iter(list.items.iter().map(|item| ("Dataplane", item)));
+    let found: Vec<_> = list.items.iter().map(|item| ("Dataplane", item)).collect();
     Ok(resource_table(
         request,
         &found,
@@ -253,7 +253,7 @@ async fn references(
             }
         }
     }
-    let found = Vec::from_iter(found.iter().map(|(kind, item)| (*kind, item)));
+    let found: Vec<_> = found.iter().map(|(kind, item)| (*kind, item)).collect();
     Ok(resource_table(
         request,
         &found,

@@ -46,7 +46,10 @@ pub(super) fn readable_kinds(
     request: &PageRequest,
 ) -> impl Iterator<Item = &'static KindEntry> + use<> {
     let kinds = registry::KINDS.iter();
-    Vec::from_iter(kinds.filter(|kind| request.can_read(kind.descriptor.name))).into_iter()
+    kinds
+        .filter(|kind| request.can_read(kind.descriptor.name))
+        .collect::<Vec<_>>()
+        .into_iter()
 }
 
 pub(super) async fn list(request: PageRequest) -> PageResult {
@@ -96,11 +99,11 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
             .get::<ResourceList<Value>>(&links::with_query(&path, &query))
             .await
     };
-    let keys = Vec::from_iter(
-        list.iter()
-            .flat_map(|list| &list.items)
-            .map(|item| key_of(kind.name, item)),
-    );
+    let keys: Vec<_> = list
+        .iter()
+        .flat_map(|list| &list.items)
+        .map(|item| key_of(kind.name, item))
+        .collect();
     let statuses = request.rest.resource_statuses(&keys).await?;
     let body = html! {
         div.browser {

@@ -227,11 +227,13 @@ fn evidence(
     select: fn(&RolloutZoneStatus) -> &Vec<SignalEvidence>,
 ) -> Markup {
     let zones = rollout.zones.iter();
-    let rows = Vec::from_iter(zones.flat_map(|zone| {
-        select(zone)
-            .iter()
-            .map(move |comparison| (zone, comparison))
-    }));
+    let rows: Vec<_> = zones
+        .flat_map(|zone| {
+            select(zone)
+                .iter()
+                .map(move |comparison| (zone, comparison))
+        })
+        .collect();
     let (shown, pager) = paged(request, &title.to_lowercase(), PAGE_SIZE, &rows);
     let table = html! {
         table.rollout {

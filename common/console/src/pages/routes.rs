@@ -193,11 +193,10 @@ fn in_each_zone<'a>(
             .flat_map(|route| &route.backends)
     };
     let index = all(zones[0]).position(|known| known.cluster == backend.cluster);
-    let mut found = Vec::from_iter(
-        zones
-            .iter()
-            .filter_map(|&zone_routes| Some((zone_routes, all(zone_routes).nth(index?)?))),
-    );
+    let mut found: Vec<_> = zones
+        .iter()
+        .filter_map(|&zone_routes| Some((zone_routes, all(zone_routes).nth(index?)?)))
+        .collect();
     found.sort_by_cached_key(|(zone_routes, backend)| {
         let has_errors = traffic::error_note(backend_row(&zone_routes.backends, backend)).is_some();
         Reverse((is_failing(backend), has_errors))
@@ -221,7 +220,7 @@ fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, Stri
             )
         }
     });
-    let summary = Vec::from_iter(parts).join(" · ");
+    let summary = parts.collect::<Vec<_>>().join(" · ");
     (
         found.iter().any(|(_, backend)| is_failing(backend)),
         summary,
@@ -236,11 +235,10 @@ pub(super) fn diagram(
 ) -> Markup {
     let list = &zones[0].list;
     let backends = distinct_backends(list);
-    let summaries = Vec::from_iter(
-        backends
-            .iter()
-            .map(|backend| backend_summary(zones, backend)),
-    );
+    let summaries: Vec<_> = backends
+        .iter()
+        .map(|backend| backend_summary(zones, backend))
+        .collect();
     let height = list.routes.len().max(backends.len()) as f64 * ROW_HEIGHT;
     let center = |index: f64, of: usize| TOP + (index + 0.5) * height / of as f64;
     // Routes are sorted by port and host, so those of a port or host are adjacent.
@@ -308,7 +306,7 @@ pub(super) fn diagram(
                 parts.push(connect(flow(is_active(route)), 1, host_y, y));
                 let effects = route.policies.iter().map(|policy| policy.effect.as_str());
                 let effects = route.response.as_deref().into_iter().chain(effects);
-                let effects = Vec::from_iter(effects).join(" · ");
+                let effects = effects.collect::<Vec<_>>().join(" · ");
                 let failure = traffic::error_note(counters.route(route));
                 let ((tone, label), names) = states.worst(route, zones);
                 let (class, detail) = match (&route.shadowed, failure) {
@@ -415,7 +413,9 @@ pub(super) fn table(
 /// Renders a row for each backend and zone, failing ones first.
 pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
     let distinct = distinct_backends(&zones[0].list).into_iter();
-    let mut all = Vec::from_iter(distinct.map(|backend| in_each_zone(zones, backend)));
+    let mut all: Vec<_> = distinct
+        .map(|backend| in_each_zone(zones, backend))
+        .collect();
     all.sort_by_key(|rows| !rows.iter().any(|(_, backend)| is_failing(backend)));
     // A service can have a cluster for each listener. Their rows differ only if their health does.
     let mut seen = BTreeSet::new();

@@ -74,8 +74,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .rest
         .get("/torii/hostnames?consistency=stale")
         .await?;
-    let ingresses = Vec::from_iter(documents.items.iter().map(Ingress::from_document));
-    let mut zones = Vec::from_iter(&status.zones);
+    let ingresses: Vec<_> = documents.items.iter().map(Ingress::from_document).collect();
+    let mut zones: Vec<_> = status.zones.iter().collect();
     zones.sort_by_cached_key(|zone| Reverse(fleet::zone_state(&status, zone).0));
     let (zones, pager) = paged(&request, "zones", ZONES_PER_PAGE, &zones);
     let picture = html! {
@@ -183,11 +183,11 @@ fn zone_nodes(status: &Status, zone: &ReportedZone) -> Vec<DiagramNode> {
         url: Some(links::zone(&zone.name)),
     }];
     nodes.extend(ROLES.map(|(title, types)| {
-        let proxies = Vec::from_iter(
-            zone.proxies
-                .iter()
-                .filter(|proxy| types.contains(&proxy.r#type)),
-        );
+        let proxies: Vec<_> = zone
+            .proxies
+            .iter()
+            .filter(|proxy| types.contains(&proxy.r#type))
+            .collect();
         let (class, detail) = match fleet::group_state(&proxies) {
             _ if !fleet::is_reporting(status, zone) => ("absent", "Unknown"),
             _ if proxies.is_empty() => ("absent", "None"),
@@ -235,19 +235,17 @@ fn ingress_table(request: &PageRequest, ingresses: &[Ingress<'_>]) -> Markup {
 
 fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Markup {
     let search = request.parameter("q");
-    let names = Vec::from_iter(
-        hostnames
-            .names
-            .iter()
-            .filter(|entry| entry.name.contains(&search)),
-    );
+    let names: Vec<_> = hostnames
+        .names
+        .iter()
+        .filter(|entry| entry.name.contains(&search))
+        .collect();
     let (shown, pager) = paged(request, "names", PAGE_SIZE, &names);
-    let unassigned = Vec::from_iter(
-        hostnames
-            .unassigned
-            .iter()
-            .filter(|entry| entry.name.contains(&search)),
-    );
+    let unassigned: Vec<_> = hostnames
+        .unassigned
+        .iter()
+        .filter(|entry| entry.name.contains(&search))
+        .collect();
     let (unassigned, unassigned_pager) = paged(request, "unassigned", 5, &unassigned);
     html! {
         @for entry in unassigned {

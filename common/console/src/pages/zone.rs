@@ -19,12 +19,11 @@ pub(super) fn find<'a>(status: &'a Status, name: &str) -> Result<&'a ReportedZon
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let status = request.rest.status().await?;
     let search = request.parameter("q");
-    let mut zones = Vec::from_iter(
-        status
-            .zones
-            .iter()
-            .filter(|zone| zone.name.contains(&search)),
-    );
+    let mut zones: Vec<_> = status
+        .zones
+        .iter()
+        .filter(|zone| zone.name.contains(&search))
+        .collect();
     zones.sort_by_cached_key(|zone| Reverse(fleet::zone_state(&status, zone).0));
     let (shown, pager) = paged(&request, "offset", PAGE_SIZE, &zones);
     let body = html! {
@@ -90,7 +89,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .proxies
         .iter()
         .filter(|proxy| proxy.id.contains(&search));
-    let proxies = Vec::from_iter(proxies.map(|proxy| (zone.name.as_str(), proxy)));
+    let proxies: Vec<_> = proxies.map(|proxy| (zone.name.as_str(), proxy)).collect();
     let body = html! {
         (staleness(&status, zone))
         (widgets::problems(&request, &Vec::from_iter(status.problems.iter().filter(|problem| problem.zone == zone.name))))

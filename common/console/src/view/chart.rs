@@ -39,7 +39,7 @@ pub(crate) fn area(
             HEIGHT - 1.0 - (*value)? * scale,
         ))
     });
-    let points = Vec::from_iter(points);
+    let points: Vec<_> = points.collect();
     let seconds = values.len() as u64 * step_seconds;
     let start = if seconds < 120 {
         format!("{seconds} s ago")

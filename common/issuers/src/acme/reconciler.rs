@@ -315,7 +315,8 @@ mod tests {
             changes, blocked, ..
         } = generate(&View::from_iter(owners.clone()), &zone());
         assert_eq!(blocked, []);
-        let [bank, shop] = <[_; 2]>::try_from(Vec::from_iter(changes.iter().map(written))).unwrap();
+        let [bank, shop] =
+            <[_; 2]>::try_from(changes.iter().map(written).collect::<Vec<_>>()).unwrap();
         assert_eq!((&*bank.key.name, &*shop.key.name), ("tls.bank", "tls.shop"));
         assert_eq!(
             ACMECertificate::parse(&shop).unwrap().dns_names,

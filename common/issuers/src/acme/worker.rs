@@ -201,7 +201,9 @@ impl Worker {
             .await?;
         let key = state::account_key(&self.account_id);
         self.write(|view| {
-            Vec::from_iter(state::save(view, &self.shared.context.mode, &key, &account))
+            state::save(view, &self.shared.context.mode, &key, &account)
+                .into_iter()
+                .collect::<Vec<_>>()
         })
         .await?;
         Ok(account)
@@ -406,7 +408,7 @@ impl Worker {
     }
 
     async fn update_status(&self, edit: impl Fn(&mut ACMEStatus)) -> Result<(), Failure> {
-        self.write(|view| Vec::from_iter(self.put_status(view, &edit)))
+        self.write(|view| self.put_status(view, &edit).into_iter().collect::<Vec<_>>())
             .await
     }
 

@@ -56,7 +56,7 @@ pub(super) fn decode_comparison(removed: &[String]) -> Option<Comparison> {
 
 fn encode(numbers: &[u64]) -> String {
     let bytes = numbers.iter().flat_map(|number| number.to_le_bytes());
-    STANDARD_NO_PAD.encode(Vec::from_iter(bytes))
+    STANDARD_NO_PAD.encode(bytes.collect::<Vec<_>>())
 }
 
 fn decode(text: &str, max_count: usize) -> Option<Vec<u64>> {

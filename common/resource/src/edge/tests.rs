@@ -121,7 +121,10 @@ fn bad_input_is_rejected_with_its_field() {
         let (kind, rest) = line.split_once(' ').unwrap();
         let (field, spec) = rest.split_once(' ').unwrap();
         let violations = admit(kind, spec).expect_err(line);
-        let fields = Vec::from_iter(violations.iter().map(|violation| violation.field.as_str()));
+        let fields: Vec<_> = violations
+            .iter()
+            .map(|violation| violation.field.as_str())
+            .collect();
         assert_eq!(fields, [field], "{line}: {violations}");
     }
 }

@@ -316,7 +316,7 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
         labels.entry(label::POLICY_DATA).or_insert("true");
     }
     // A label's value cannot have commas.
-    let mut annotations = BTreeMap::from_iter(labels.remove_entry(common::ZONES));
+    let mut annotations: BTreeMap<_, _> = labels.remove_entry(common::ZONES).into_iter().collect();
     // The labels of a Namespace are its spec.
     if document["type"] == NAMESPACE {
         annotations.extend(labels.remove_entry(OWNER));

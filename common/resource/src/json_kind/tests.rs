@@ -111,7 +111,10 @@ fn reserved_key_is_rejected_in_any_spelling_with_its_path() {
         let key = format!("{start}erde_json::private::Unused");
         let text = format!(r#"{{"rules": [{{"sessionPersistence": {{"{key}": 1}}}}]}}"#);
         let violations = HTTPRoute::decode(text.as_bytes()).unwrap_err();
-        let fields = Vec::from_iter(violations.iter().map(|violation| &*violation.field));
+        let fields: Vec<_> = violations
+            .iter()
+            .map(|violation| &*violation.field)
+            .collect();
         assert_eq!(fields, ["spec.rules[0].sessionPersistence"], "{text}");
     }
 }

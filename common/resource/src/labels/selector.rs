@@ -92,7 +92,7 @@ impl fmt::Display for LabelSelector {
                 operator => format!("{key} {} ({values})", operator.to_lowercase()),
             }
         });
-        f.write_str(&Vec::from_iter(labels.chain(expressions)).join(","))
+        f.write_str(&labels.chain(expressions).collect::<Vec<_>>().join(","))
     }
 }
 
@@ -125,7 +125,10 @@ impl LabelRequirement {
             (text, "Exists", Vec::new())
         };
         let key = key.trim();
-        let values = Vec::from_iter(values.into_iter().map(|value| value.trim().to_owned()));
+        let values: Vec<_> = values
+            .into_iter()
+            .map(|value| value.trim().to_owned())
+            .collect();
         let is_valid =
             super::is_valid(key, "") && values.iter().all(|value| super::is_valid(key, value));
         is_valid.then(|| Self {

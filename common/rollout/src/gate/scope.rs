@@ -83,7 +83,7 @@ impl Baseline {
         let sums = periods
             .clone()
             .map(|period| sum(period.iter().flatten().map(|proxy| &proxy.counts)));
-        let sums = Vec::from_iter(sums);
+        let sums: Vec<_> = sums.into_iter().collect();
         let latencies = sums.iter().filter_map(LatencyPercentiles::of);
         let slow_bucket = median(latencies.map(|latency| latency.p95_ms).collect()).map(|p95_ms| {
             let slow_us = MIN_SLOW_US.max(2_000.0 * p95_ms);
@@ -123,7 +123,7 @@ impl Baseline {
     /// Returns the share of each signal without bursts, or `None` if no period has a request.
     fn typical_shares(&self, periods: &[Counts]) -> Option<Shares> {
         let ratios = periods.iter().map(|period| self.ratios(period, None));
-        let ratios = Vec::from_iter(ratios.filter(|period| period[0].total > 0.0));
+        let ratios: Vec<_> = ratios.filter(|period| period[0].total > 0.0).collect();
         let total: f64 = ratios.iter().map(|period| period[0].total).sum();
         let mut shares = Shares::default();
         for (signal, share) in shares.iter_mut().enumerate() {

@@ -120,7 +120,7 @@ fn each_signal_fails_change_unless_it_is_expected() {
     ] {
         for lag in 0..=2 {
             let (status, _) = run(&[], lag, broken_by(bad.clone()));
-            let alarms = Vec::from_iter(status.alarms.iter().map(|alarm| alarm.signal));
+            let alarms: Vec<_> = status.alarms.iter().map(|alarm| alarm.signal).collect();
             assert_eq!((status.state, alarms), (State::Failed, vec![signal; 3]));
         }
         assert_eq!(

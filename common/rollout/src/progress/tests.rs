@@ -24,7 +24,7 @@ fn started(strategy: Value) -> Rollout {
 fn step(rollout: &mut Rollout, states: [State; 2]) -> (Phase, usize) {
     let zones = ["east", "west"].into_iter().zip(states);
     let status = |(zone, state)| RolloutZoneStatus::new(zone, &rollout.status, state, "cause");
-    let zones = Vec::from_iter(zones.map(status));
+    let zones: Vec<_> = zones.map(status).collect();
     if rollout.advance(&zones, false, at(1)) {
         rollout.complete(at(1));
     }

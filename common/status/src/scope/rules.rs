@@ -100,7 +100,7 @@ pub(super) fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
             ("Gateway", gateway) => Some(gateway.to_string()),
             _ => None,
         });
-    let mut gateways = Vec::from_iter(gateways);
+    let mut gateways: Vec<_> = gateways.collect();
     gateways.shrink_to_fit();
     SelectionRule::GatewayApi(gateways)
 }

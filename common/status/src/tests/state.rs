@@ -200,12 +200,11 @@ fn disconnected_zone_is_listed_first_without_its_last_problems() {
                 .push(error(ProblemCode::NoEndpoints, &route.key));
             let status = Reports::new([east(), west]).evaluate(route);
             assert_eq!(summary(&status), expected, "{status:?}");
-            let zones = Vec::from_iter(
-                status
-                    .zones
-                    .iter()
-                    .map(|zone| (zone.zone.as_str(), zone.state)),
-            );
+            let zones: Vec<_> = status
+                .zones
+                .iter()
+                .map(|zone| (zone.zone.as_str(), zone.state))
+                .collect();
             assert_eq!(zones, [("west", expected.0), ("east", ServedState::Served)]);
         }
     }

@@ -111,7 +111,7 @@ fn positional_types_change_only_with_cluster_version() {
         fs::write(&path, actual).unwrap();
         panic!("created {}: review and commit it", path.display());
     };
-    let [recorded, actual] = [&recorded, &actual].map(|text| BTreeSet::from_iter(text.lines()));
+    let [recorded, actual] = [&recorded, &actual].map(|text| text.lines().collect::<BTreeSet<_>>());
     let changed: Vec<&str> = recorded.symmetric_difference(&actual).copied().collect();
     assert!(
         changed.is_empty(),

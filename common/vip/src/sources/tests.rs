@@ -345,7 +345,9 @@ fn external_hostname_is_balanced_if_its_service_has_another_host() {
              {{type: ExternalService, name: b, tags: {{kuma.io/service: {service}}}, networking: {{address: '{address}'}}}}"
         ));
         let found = sources.balanced_hostnames("default").into_iter();
-        Vec::from_iter(found.map(|(_, host, _)| host.to_owned()))
+        found
+            .map(|(_, host, _)| host.to_owned())
+            .collect::<Vec<_>>()
     };
     assert_eq!(balanced("db", "b.example:80"), ["a.example", "b.example"]);
     assert_eq!(balanced("db", "10.0.0.1:80"), ["a.example"]);

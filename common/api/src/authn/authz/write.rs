@@ -98,11 +98,13 @@ pub(crate) fn check_dependents(
     changes: &[Change],
 ) -> Result<Vec<Change>, Problem> {
     // `check` has covered the contents of these, whose signing keys no rule can allow.
-    let deleted_meshes =
-        BTreeSet::from_iter(intents.iter().filter_map(|intent| match &intent.op {
+    let deleted_meshes: BTreeSet<_> = intents
+        .iter()
+        .filter_map(|intent| match &intent.op {
             WriteOp::Delete(key) if cascade::is_mesh(key) => Some(&key.name),
             WriteOp::Delete(_) | WriteOp::Put(_) => None,
-        }));
+        })
+        .collect();
     // A proposal starts with the requested changes.
     let deleted = changes.iter().skip(intents.len()).filter(|change| {
         let kind = registry::by_name(change.key.kind.as_str());

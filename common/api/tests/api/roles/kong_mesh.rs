@@ -24,7 +24,7 @@ async fn when_limits_targets_selectors_and_tokens() {
         let to = to
             .iter()
             .map(|to| format!("{{targetRef: {to}, default: {{idleTimeout: 1s}}}}"));
-        let to = Vec::from_iter(to).join(", ");
+        let to = to.collect::<Vec<_>>().join(", ");
         format!(
             "{{type: MeshTimeout, mesh: default, name: t, spec: {{targetRef: {target}, to: [{to}]}}}}"
         )

@@ -27,7 +27,9 @@ fn deleted(response: &TestResponse) -> Vec<String> {
     let body = response.json();
     let documents = body["documents"].as_array().unwrap().iter();
     let deleted = documents.filter(|item| item["outcome"] == "Deleted");
-    Vec::from_iter(deleted.map(|item| item["name"].as_str().unwrap().to_owned()))
+    deleted
+        .map(|item| item["name"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test]

@@ -86,7 +86,7 @@ pub(super) fn outdated<'a>(
     comparison: Option<&Comparison>,
 ) -> impl Iterator<Item = &'a WireKey> + use<'a> {
     let stale = match comparison {
-        Some(Comparison::Stale(stale)) => Some(BTreeSet::from_iter(stale.iter().copied())),
+        Some(Comparison::Stale(stale)) => Some(stale.iter().copied().collect::<BTreeSet<_>>()),
         _ => None,
     };
     known.iter().filter_map(move |(key, fingerprint)| {

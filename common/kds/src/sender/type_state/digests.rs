@@ -86,7 +86,7 @@ impl TypeState {
                 answer,
             } => (entries, checkpoint, answer?),
         };
-        let mut stale = BTreeSet::from_iter(answer);
+        let mut stale: BTreeSet<_> = answer.into_iter().collect();
         entries.retain(|entry| !stale.remove(&seed.fingerprint(&entry.version)));
         // The snapshot reports an entry that is too large.
         let max_bytes = limits.max_response_bytes();
@@ -103,11 +103,11 @@ impl TypeState {
     }
 
     fn compare(&mut self, seed: DigestSeed, offered: &[u64], newest: &Checkpoint) -> ResponseDraft {
-        let fingerprints = Vec::from_iter(self.fingerprints(seed));
+        let fingerprints: Vec<_> = self.fingerprints(seed).collect();
         let digests = digest::bucket_digests(fingerprints.iter().copied(), offered.len());
         let differs = |bucket: usize| digests[bucket] != offered[bucket];
         let differing = (0..offered.len()).filter(|bucket| differs(*bucket));
-        let differing = Vec::from_iter(differing.map(|bucket| bucket as u64));
+        let differing: Vec<_> = differing.map(|bucket| bucket as u64).collect();
         self.snapshot_sent = true;
         let comparison = if differing.is_empty() {
             self.response_due = false;

@@ -47,7 +47,7 @@ impl Simulation {
             meshes: state.hidden.clone(),
             ..HiddenEntries::default()
         });
-        let types = SCOPE.snapshot(&Vec::from_iter(resources)).into_iter();
+        let types = SCOPE.snapshot(&resources.collect::<Vec<_>>()).into_iter();
         SenderEvent::Loaded(FullSnapshot {
             checkpoint: self.checkpoint(revision),
             types: types
