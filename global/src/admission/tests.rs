@@ -380,7 +380,9 @@ async fn new_mesh_with_current_api_gets_no_default_route_or_permission() {
     let exclusive = resource(&format!("{MESH}meshServices: {{mode: Exclusive}}"));
     let traffic_policies = |changes: Result<Vec<Change>, Problem>| {
         let created = names(&changes.unwrap()).into_iter();
-        Vec::from_iter(created.filter(|name| name.starts_with("Traffic")))
+        created
+            .filter(|name| name.starts_with("Traffic"))
+            .collect::<Vec<_>>()
     };
     assert!(traffic_policies(write(&exclusive, None, &[])).is_empty());
     let with_permission = write(&resource(MESH), None, &[resource(PERMISSION)]);

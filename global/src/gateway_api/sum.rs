@@ -65,7 +65,7 @@ pub(super) fn conditions(
         let in_zones = answers
             .iter()
             .filter_map(|answer| Some((answer.zone, in_zone(answer, r#type)?)));
-        condition(r#type, &Vec::from_iter(in_zones), answers.len())
+        condition(r#type, &in_zones.collect::<Vec<_>>(), answers.len())
     };
     types.into_iter().filter_map(sum).collect()
 }
@@ -151,14 +151,17 @@ pub(super) fn gateway(
         preferred.find_map(|answer| answer.value.filter(|status| !status.listeners.is_empty()));
     let listeners = listeners.iter().flat_map(|status| &status.listeners);
     let listeners = listeners.map(|listener| {
-        let of_zones = Vec::from_iter(answers.iter().map(|answer| {
-            answer.part(|status| {
-                status
-                    .listeners
-                    .iter()
-                    .find(|entry| entry.name == listener.name)
+        let of_zones: Vec<_> = answers
+            .iter()
+            .map(|answer| {
+                answer.part(|status| {
+                    status
+                        .listeners
+                        .iter()
+                        .find(|entry| entry.name == listener.name)
+                })
             })
-        }));
+            .collect();
         let routes = of_zones.iter().filter_map(|answer| answer.value);
         let of_zones_conditions = of_zones
             .iter()
@@ -168,7 +171,7 @@ pub(super) fn gateway(
                 .map(|status| status.attached_routes)
                 .max()
                 .unwrap_or(0),
-            conditions: conditions(&Vec::from_iter(of_zones_conditions), &[]),
+            conditions: conditions(&of_zones_conditions.collect::<Vec<_>>(), &[]),
             ..listener.clone()
         }
     });
@@ -176,7 +179,7 @@ pub(super) fn gateway(
         .iter()
         .map(|answer| answer.part(|status| Some(&*status.conditions)));
     ObjectStatus {
-        conditions: conditions(&Vec::from_iter(zone_conditions), required),
+        conditions: conditions(&zone_conditions.collect::<Vec<_>>(), required),
         listeners: listeners.collect(),
         attached_listener_sets: statuses()
             .filter_map(|status| status.attached_listener_sets)

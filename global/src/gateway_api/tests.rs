@@ -62,7 +62,7 @@ impl Fixture {
             .iter()
             .filter(|resource| is_kind(resource.key.kind.as_str()));
         let placed = objects.filter(|resource| placement.includes(zone, resource));
-        let mut names = Vec::from_iter(placed.map(|resource| resource.key.name.clone()));
+        let mut names: Vec<_> = placed.map(|resource| resource.key.name.clone()).collect();
         names.sort();
         names
     }
@@ -109,7 +109,11 @@ impl Fixture {
     fn programmed(&self) -> String {
         let status = Arc::clone(&self.summed.refreshed().statuses()[&edge()]);
         let condition = find(&status.conditions, PROGRAMMED).unwrap();
-        let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
+        let addresses: Vec<_> = status
+            .addresses
+            .iter()
+            .map(|address| &*address.value)
+            .collect();
         format!(
             "{:?} {} {addresses:?}: {}",
             condition.status, condition.reason, condition.message
@@ -306,7 +310,7 @@ async fn named_zone_that_cannot_serve_and_route_without_gateway_are_errors() {
     assert!(global.programmed().starts_with("False ZoneUnavailable"));
     let problems = global.summed.report().problems;
     assert!(problems.iter().all(ReportedProblem::is_error));
-    let resources = Vec::from_iter(problems.iter().map(ReportedProblem::title));
+    let resources: Vec<_> = problems.iter().map(ReportedProblem::title).collect();
     assert_eq!(
         resources,
         ["Gateway edge.shop", "Gateway edge.shop", "HTTPRoute a.shop"]

@@ -60,8 +60,9 @@ impl RestorePlan {
     /// Compares all `current` resources with those of a `backup`. For `keys_from_backup`, see
     /// [`RestoreCommitRequest`](super::RestoreCommitRequest).
     pub fn new(current: &[Resource], backup: &[Resource], keys_from_backup: bool) -> Self {
-        let restored = merge_current(true, backup.to_vec(), &Vec::from_iter(current));
-        let (before, after) = (listed_by_key(current), listed_by_key(&restored));
+        let restored = merge_current(true, backup.to_vec(), &current.iter().collect::<Vec<_>>());
+        let before = listed_by_key(current);
+        let after = listed_by_key(&restored);
         let keys: BTreeSet<&ResourceKey> = before.keys().chain(after.keys()).copied().collect();
         let mut changes: Vec<_> = keys
             .into_iter()
@@ -153,7 +154,9 @@ pub(super) async fn impact(
         .map_err(|error| Problem::bad_request(error.to_string()))?;
     let view = queries.store.linearizable().await?;
     // Only stored keys are looked up, which bounds the number of queries.
-    let keys: Vec<ResourceKey> = BTreeSet::from_iter(removed_keys)
+    let keys: Vec<ResourceKey> = removed_keys
+        .into_iter()
+        .collect::<BTreeSet<_>>()
         .into_iter()
         .filter(|key| {
             view.get(key)

@@ -114,7 +114,7 @@ impl TrafficPeer for SharedTraffic {
                 sent.get(*zone)
                     .is_none_or(|sent| !Arc::ptr_eq(sent, received))
             });
-            let changed = Vec::from_iter(changed.map(|(_, received)| Arc::clone(received)));
+            let changed: Vec<_> = changed.map(|(_, received)| Arc::clone(received)).collect();
             sent = zones;
             stream::iter(changed).map(Arc::unwrap_or_clone).map(Ok)
         });

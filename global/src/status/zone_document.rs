@@ -24,7 +24,11 @@ pub(super) fn unknown_zone(name: &str) -> document::ReportedZone {
 
 pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZone {
     let report = state.report.unwrap_or_default();
-    let mut problems = Vec::from_iter(report.problems.into_iter().map(ReportedProblem::from));
+    let mut problems: Vec<_> = report
+        .problems
+        .into_iter()
+        .map(ReportedProblem::from)
+        .collect();
     let is_current = state.connected && state.report_error.is_empty();
     if state.connected && !is_current {
         let reason = format!(

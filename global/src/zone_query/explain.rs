@@ -158,7 +158,11 @@ fn combine(answers: &Answers) -> Result<Explanation, Problem> {
 }
 
 fn not_found(answers: &Answers) -> Problem {
-    let zones = Vec::from_iter(answers.keys().map(String::as_str)).join(", ");
+    let zones = answers
+        .keys()
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
     let detail = match answers.values().next() {
         None => "no connected zone has a builtin gateway".to_owned(),
         Some(Err(error)) if answers.len() == 1 => return error.clone(),

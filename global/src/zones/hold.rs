@@ -129,7 +129,10 @@ async fn transition(
     let updated = store.update(by, |view| {
         let next = next(view, state(view, zone));
         let proposal = Proposal {
-            changes: Vec::from_iter(next.map(|next| set_state(view, zone, next))),
+            changes: next
+                .map(|next| set_state(view, zone, next))
+                .into_iter()
+                .collect(),
             ..Proposal::default()
         };
         (vec![proposal], next.is_some())

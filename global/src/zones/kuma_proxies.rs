@@ -132,7 +132,11 @@ impl<'a> KumaProxies<'a> {
     fn request(&self, kind: InsightKind, nonce: String) -> Result<(), Status> {
         let request = ReceiverRequest {
             type_name: KindName::new(kind.name),
-            subscribe: Vec::from_iter(nonce.is_empty().then(|| "*".to_owned())),
+            subscribe: nonce
+                .is_empty()
+                .then(|| "*".to_owned())
+                .into_iter()
+                .collect(),
             nonce,
             unsubscribe: Vec::new(),
             error: None,

@@ -45,7 +45,7 @@ pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) ->
         let key = scope.key(change.after.as_ref()?)?;
         Some((change.key.kind.clone(), key))
     });
-    let written = BTreeSet::from_iter(written);
+    let written: BTreeSet<_> = written.collect();
     let mut preview = ZonePreview {
         changes_filters,
         ..ZonePreview::default()
@@ -141,7 +141,7 @@ pub(super) mod tests {
                 .changes
                 .into_iter()
                 .filter_map(|change| change.resource);
-            let names = Vec::from_iter(keys.map(|key| key.name)).join(" ");
+            let names = keys.map(|key| key.name).collect::<Vec<_>>().join(" ");
             (names, preview.has_stored_resources)
         };
         let route = "{type: MeshGatewayRoute, mesh: private, name: shop}";

@@ -107,12 +107,11 @@ fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
         error: documents.as_ref().err().cloned(),
         documents: documents.unwrap_or_default(),
     };
-    let keys = BTreeSet::from_iter(
-        for_zone
-            .documents
-            .iter()
-            .map(|document| original_key(&document.key)),
-    );
+    let keys: BTreeSet<_> = for_zone
+        .documents
+        .iter()
+        .map(|document| original_key(&document.key))
+        .collect();
     for_zone
         .status
         .resources

@@ -77,7 +77,7 @@ impl ViewIndex {
             let all = self.view.iter();
             for object in all.filter(|resource| gateway_api::is_kind(resource.key.kind.as_str())) {
                 let gateways = self.placement().zones_of(object);
-                let addresses = Vec::from_iter(gateways.iter().copied().map(std::ptr::from_ref));
+                let addresses: Vec<_> = gateways.iter().copied().map(std::ptr::from_ref).collect();
                 let (_, objects) = by_gateways
                     .entry((&object.key.kind, addresses))
                     .or_insert_with(|| (gateways.into_iter().cloned().collect(), Vec::new()));

@@ -35,7 +35,7 @@ impl Summary {
             let zone_conditions = answers
                 .iter()
                 .map(|answer| answer.part(|status| Some(&*status.conditions)));
-            status.conditions = sum::conditions(&Vec::from_iter(zone_conditions), &[ACCEPTED]);
+            status.conditions = sum::conditions(&zone_conditions.collect::<Vec<_>>(), &[ACCEPTED]);
         }
         status
     }
@@ -46,16 +46,19 @@ impl Summary {
         answers: &[ZoneAnswer<'_, &ObjectStatus>],
     ) -> ParentStatus {
         let placed = self.placement.ancestor(&ancestor.gateway);
-        let mut zones = Vec::from_iter(answers.iter().map(|answer| {
-            answer.part(|status| {
-                let mut all = status.parents.iter();
-                Some(
-                    &*all
-                        .find(|reported| identify(reported) == identify(ancestor))?
-                        .conditions,
-                )
+        let mut zones: Vec<_> = answers
+            .iter()
+            .map(|answer| {
+                answer.part(|status| {
+                    let mut all = status.parents.iter();
+                    Some(
+                        &*all
+                            .find(|reported| identify(reported) == identify(ancestor))?
+                            .conditions,
+                    )
+                })
             })
-        }));
+            .collect();
         zones.retain(|answer| {
             answer.value.is_some()
                 || answer.freshness != Freshness::Current
@@ -91,7 +94,7 @@ impl Summary {
             }
         });
         ObjectStatus {
-            conditions: Vec::from_iter(accepted),
+            conditions: accepted.into_iter().collect(),
             parents,
             ..ObjectStatus::default()
         }

@@ -187,7 +187,8 @@ async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
             .parents
             .iter()
             .filter_map(|parent| parent.conditions.last());
-        Vec::from_iter(last.map(|condition| condition.reason.clone()))
+        last.map(|condition| condition.reason.clone())
+            .collect::<Vec<_>>()
     };
     report("east");
     assert_eq!(reasons(), ["ZoneUnavailable", "TargetNotFound"]);
@@ -195,11 +196,10 @@ async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
     assert_eq!(reasons(), ["Programmed", "TargetNotFound"]);
     let mut problems = global.summed.report().problems;
     problems.retain(|problem| problem.is_about(&id.key()));
-    let found = Vec::from_iter(
-        problems
-            .iter()
-            .map(|problem| (problem.is_error(), &problem.code)),
-    );
+    let found: Vec<_> = problems
+        .iter()
+        .map(|problem| (problem.is_error(), &problem.code))
+        .collect();
     assert_eq!(found, [(true, &ProblemCode::TargetNotFound)]);
     global.summed.store.shutdown().await;
 }

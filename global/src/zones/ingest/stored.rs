@@ -54,8 +54,10 @@ impl<'a> ZoneResources<'a> {
         }
         let placements =
             mesh_placement::place_for_dataplanes(self.view, meshes, self.zone, is_trusted);
-        let unplaced =
-            BTreeSet::from_iter(placements.iter().map(|change| change.key.mesh.as_str()));
+        let unplaced: BTreeSet<_> = placements
+            .iter()
+            .map(|change| change.key.mesh.as_str())
+            .collect();
         let proxies = versions.get_mut(&KindName::new(Dataplane::DESCRIPTOR.name));
         for (key, version) in proxies.into_iter().flatten() {
             if unplaced.contains(&*key.mesh) {
