@@ -206,7 +206,7 @@ impl RolloutRunner {
             run.attempt.rollout = rollout;
             run
         });
-        let runs = Vec::from_iter(runs);
+        let runs: Vec<_> = runs.into_iter().collect();
         if runs.is_empty() {
             self.traffic.stop();
         }
@@ -238,19 +238,25 @@ impl RolloutRunner {
             self.store_choice(&mut run.attempt).await;
         }
         let has_blocked = runs.iter().any(|run| run.attempt.is_blocked);
-        let statuses = Vec::from_iter(runs.iter().map(|run| RolloutZoneStatus {
-            blocks_another: has_blocked && run.attempt.holds_zone(),
-            canary_gateways: run.canary_gateways(),
-            failover_errors: run.failover.errors.clone(),
-            ..run.attempt.status(run.has_current_effect())
-        }));
-        let served = Vec::from_iter(runs.iter().filter_map(|run| {
-            Some(ServedRollout {
-                name: run.attempt.rollout.status.name.clone(),
-                batch: run.batch.clone()?,
-                canaries: run.attempt.canaries(),
+        let statuses: Vec<_> = runs
+            .iter()
+            .map(|run| RolloutZoneStatus {
+                blocks_another: has_blocked && run.attempt.holds_zone(),
+                canary_gateways: run.canary_gateways(),
+                failover_errors: run.failover.errors.clone(),
+                ..run.attempt.status(run.has_current_effect())
             })
-        }));
+            .collect();
+        let served: Vec<_> = runs
+            .iter()
+            .filter_map(|run| {
+                Some(ServedRollout {
+                    name: run.attempt.rollout.status.name.clone(),
+                    batch: run.batch.clone()?,
+                    canaries: run.attempt.canaries(),
+                })
+            })
+            .collect();
         // A rollback does not wait for the disk.
         self.proxies.engine.serve_rollouts(served, statuses.clone());
         for (run, status) in runs.iter_mut().zip(statuses) {
@@ -355,10 +361,14 @@ impl RolloutRunner {
             }) {
                 return (Vec::new(), ());
             }
-            let mut others = Vec::from_iter(view.list(ZoneVerdict::KIND).filter(|verdict| {
-                verdict.key.name != name
-                    && view.get(&RunningRollout::key(&verdict.key.name)).is_none()
-            }));
+            let mut others: Vec<_> = view
+                .list(ZoneVerdict::KIND)
+                .filter(|verdict| {
+                    verdict.key.name != name
+                        && view.get(&RunningRollout::key(&verdict.key.name)).is_none()
+                })
+                .into_iter()
+                .collect();
             others.sort_by_key(|verdict| Reverse(verdict.modified.revision));
             let expired = others
                 .into_iter()

@@ -200,7 +200,7 @@ mod tests {
         let text = |options: EnvoyOptions| {
             let arguments = options.arguments(Path::new("/w/bootstrap.yaml"));
             let args = arguments.iter().map(|arg| arg.to_string_lossy());
-            Vec::from_iter(args).join(" ")
+            args.collect::<Vec<_>>().join(" ")
         };
         let forever = EnvoyOptions {
             drain_time: Duration::MAX,

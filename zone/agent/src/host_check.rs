@@ -155,7 +155,7 @@ pub(crate) fn host_addresses_metadata() -> (String, String) {
     addresses.retain(
         |address| !matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()),
     );
-    let addresses = Vec::from_iter(addresses.iter().map(ToString::to_string));
+    let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     ("torii.hostAddresses".to_owned(), addresses.join(","))
 }
 

@@ -65,6 +65,6 @@ impl fmt::Display for ZoneAddresses {
             .urls
             .iter()
             .map(|url| url.to_string().trim_end_matches('/').to_owned());
-        f.write_str(&Vec::from_iter(urls).join(", "))
+        f.write_str(&urls.collect::<Vec<_>>().join(", "))
     }
 }

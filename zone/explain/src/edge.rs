@@ -65,11 +65,11 @@ impl<'a> PolicyNode<'a> {
         };
         let pages = policies.error_pages.as_deref();
         let removed = Some(&policies.identity_headers[..]).filter(|names| !names.is_empty());
-        let mut all = Vec::from_iter(
-            pages
-                .filter(|responses| !responses.pages.is_empty())
-                .map(Self::ErrorPages),
-        );
+        let mut all: Vec<_> = pages
+            .filter(|responses| !responses.pages.is_empty())
+            .map(Self::ErrorPages)
+            .into_iter()
+            .collect();
         all.extend(policies.compression.as_deref().map(Self::Compression));
         all.extend(policies.addresses.iter().map(Self::Addresses));
         all.extend(policies.cors.as_deref().map(Self::Cors));

@@ -42,7 +42,7 @@ impl<'a> HealthCheck<'a> {
         let (status, cause) = match answer {
             HealthAnswer::Healthy => {
                 let paths = self.condition.rules().iter().map(|rule| &*rule.path);
-                let paths = Vec::from_iter(paths).join(" and ");
+                let paths = paths.collect::<Vec<_>>().join(" and ");
                 (200, format!("this zone can serve {paths}"))
             }
             HealthAnswer::Drained => (503, "the zone is drained".to_owned()),

@@ -28,7 +28,7 @@ pub(crate) fn for_request(
             gateway.endpoints.get(name).map(|endpoints| &**endpoints),
         ))
     });
-    for_route(&forward.traffic, &Vec::from_iter(clusters), method)
+    for_route(&forward.traffic, &clusters.collect::<Vec<_>>(), method)
 }
 
 pub(crate) fn for_route(

@@ -303,7 +303,7 @@ fn route_outcome(
             let clusters = destinations.iter().filter_map(cluster);
             let clusters = clusters.map(|node| (&node.cluster, node.endpoints.as_ref()));
             let method = &explanation.request.method;
-            let limits = limits::for_route(&forward.traffic, &Vec::from_iter(clusters), method);
+            let limits = limits::for_route(&forward.traffic, &clusters.collect::<Vec<_>>(), method);
             // Only those that a targetRef policy contributes to are shown.
             explanation.limits = (!limits.set_by.is_empty()).then(|| Box::new(limits));
         }

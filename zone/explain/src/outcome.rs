@@ -89,7 +89,12 @@ pub fn rules(gateway: &ir::Gateway) -> BTreeMap<RuleId, String> {
 /// Returns the service of a backend, and the tags of its subset: `web` or `web{version=v2}`.
 pub fn backend_name(backend: &BackendTrace) -> String {
     let is_subset = |tag: &&str| tag.split('=').next() != Some(SERVICE);
-    let tags = Vec::from_iter(backend.tags.iter().map(String::as_str).filter(is_subset));
+    let tags: Vec<_> = backend
+        .tags
+        .iter()
+        .map(String::as_str)
+        .filter(is_subset)
+        .collect();
     match (backend.service.as_str(), &tags[..]) {
         ("", _) => "an invalid backend".to_owned(),
         (service, []) => service.to_owned(),

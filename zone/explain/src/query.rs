@@ -23,7 +23,9 @@ pub(crate) fn remove(path: &str, name: &str) -> String {
         .split_once('?')
         .into_iter()
         .flat_map(|(_, query)| query.split('&'));
-    let kept = Vec::from_iter(pairs.filter(|pair| pair.split('=').next() != Some(name)));
+    let kept: Vec<_> = pairs
+        .filter(|pair| pair.split('=').next() != Some(name))
+        .collect();
     let separator = if kept.is_empty() { "" } else { "?" };
     format!("{}{separator}{}", without(path), kept.join("&"))
 }

@@ -136,7 +136,10 @@ pub fn replay(
         settings: SettingsCache::default(),
     };
     let domains = comparison.changed_domains();
-    let suffixes = Vec::from_iter(domains.iter().filter_map(|domain| domain.strip_prefix('*')));
+    let suffixes: Vec<_> = domains
+        .iter()
+        .filter_map(|domain| domain.strip_prefix('*'))
+        .collect();
     let is_changed_host = |authority: &str| {
         let name = host_and_port(authority)
             .0
@@ -221,7 +224,7 @@ pub fn sampled_routes(
             continue;
         };
         let services = evaluation.outcome.backends().iter();
-        let services = BTreeSet::from_iter(services.map(|backend| &backend.service));
+        let services: BTreeSet<_> = services.map(|backend| &backend.service).collect();
         let only = if services.len() == 1 {
             services.first()
         } else {
@@ -422,7 +425,7 @@ impl<'a> Comparison<'a> {
                     let answer = self.settings.answer(new, Some(route));
                     (answer != after).then_some((answer, unknown))
                 });
-                let others = Vec::from_iter(others);
+                let others: Vec<_> = others.collect();
                 (after, others)
             }
         };
@@ -438,7 +441,7 @@ impl<'a> Comparison<'a> {
         let changes = answers.filter_map(|answer| before.change_to(answer));
         let mut change = changes.min_by_key(|change| !change.breaking)?;
         let unknown = others.into_iter().flat_map(|(_, unknown)| unknown);
-        change.depends_on.extend(BTreeSet::from_iter(unknown));
+        change.depends_on.extend(unknown.collect::<BTreeSet<_>>());
         if let Some(route) = known.route {
             change.route = original_key(&route.id.resource.key()).to_string();
         }

@@ -160,5 +160,5 @@ fn describe_localities(localities: &ir::Localities) -> String {
         [] => "no failover to other zones".to_owned(),
         zones => format!("failover to {}", zones.join(", ")),
     };
-    Vec::from_iter(affinities.chain([failover])).join("; ")
+    affinities.chain([failover]).collect::<Vec<_>>().join("; ")
 }

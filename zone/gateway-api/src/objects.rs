@@ -478,7 +478,7 @@ impl ApiObjects {
             Some((
                 &service.meta.name,
                 &service.spec.external_name,
-                Vec::from_iter(ports),
+                ports.collect::<Vec<_>>(),
             ))
         });
         for service in versions.iter().flatten() {

@@ -71,7 +71,7 @@ impl ApiFailure {
             } else {
                 ApiConditionStatus::False
             },
-            related: Vec::from_iter(self.related.as_deref().cloned()),
+            related: self.related.as_deref().cloned().into_iter().collect(),
             ..ApiCondition::new(r#type, false, self.reason, &self.message)
         }
     }

@@ -308,7 +308,7 @@ impl GatewayResolver {
 
     /// Updates the ports of a Service in the Gateways that use them.
     fn update_service(&mut self, service: &NamespacedName) {
-        for user in Vec::from_iter(self.users_of(service).cloned()) {
+        for user in self.users_of(service).cloned().collect::<Vec<_>>() {
             let resolved = if self.service_users.get(&user) == Some(&0) {
                 self.service_users.remove(&user);
                 None

@@ -53,7 +53,7 @@ impl RouteSpec {
         Self {
             kind,
             parents,
-            hostnames: Vec::from_iter(valid),
+            hostnames: valid.into_iter().collect(),
             invalid_hostnames,
             rules,
         }

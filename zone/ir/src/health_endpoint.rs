@@ -111,7 +111,7 @@ impl HealthEndpoint {
 
     /// Returns the hostnames in the order in which they are matched.
     pub fn by_specificity(&self) -> Vec<(&Arc<str>, &HealthCondition)> {
-        let mut all = Vec::from_iter(&self.hostnames);
+        let mut all: Vec<_> = self.hostnames.iter().collect();
         all.sort_by_key(|(name, _)| specificity(name));
         all
     }

@@ -153,7 +153,7 @@ pub(crate) fn enabled_by<'a>(
         find(name).is_some_and(FilterKind::is_disabled_by_default)
             && **config != filter_config::disabled()
     });
-    let names = BTreeSet::from_iter(enabled.map(|(name, _)| name.clone()));
+    let names: BTreeSet<_> = enabled.map(|(name, _)| name.clone()).collect();
     names.into_iter()
 }
 

@@ -42,13 +42,13 @@ impl RouteTrees {
         // take longer than all the rest of a change.
         let listeners = || snapshot.of_type(TypeUrl::Listener);
         let unscoped = listeners().filter_map(|listener| listener.unscoped.as_ref());
-        let mut unused = BTreeSet::from_iter(unscoped.flat_map(|listener| &listener.routes));
+        let mut unused: BTreeSet<_> = unscoped.flat_map(|listener| &listener.routes).collect();
         for used in listeners().flat_map(|listener| &listener.routes) {
             unused.remove(used);
         }
         let mut input = snapshot.clone();
         let unused = unused.iter().map(|name| input.remove(TypeUrl::Route, name));
-        let unused = Vec::from_iter(unused.flatten());
+        let unused: Vec<_> = unused.flatten().collect();
         let mut output = self.0.rewrite(&input, allows_trees, convert_host);
         for table in unused {
             output.insert(TypeUrl::Route, table);

@@ -203,7 +203,7 @@ impl PlanSource for ZonePlanner {
                         Some(after) => Some(system_change::assert_unchanged(after)),
                         None => change.before.as_deref().map(system_change::remove),
                     });
-                let changes = Vec::from_iter(changes);
+                let changes: Vec<_> = changes.collect();
                 let kept = last_known_good::metadata_updates(&change.before, &changes);
                 batch.metadata.extend(kept);
                 batch

@@ -16,10 +16,12 @@ impl Engine {
         affected: &mut AffectedProxies,
     ) {
         let view = self.overlay.view();
-        let states = Vec::from_iter(ids.map(|id| {
-            let is_disconnected = replica::is_unready(&view, &id);
-            (id, is_disconnected)
-        }));
+        let states: Vec<_> = ids
+            .map(|id| {
+                let is_disconnected = replica::is_unready(&view, &id);
+                (id, is_disconnected)
+            })
+            .collect();
         let changed = self.update_indexes(|index| AffectedProxies {
             sidecars: index.set_disconnected(states.clone()),
             ..AffectedProxies::default()

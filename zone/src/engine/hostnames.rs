@@ -177,9 +177,10 @@ pub(crate) fn hostnames(
             }
             let health = HostnameHealth {
                 hostname: name.to_string(),
-                resources: Vec::from_iter(
-                    resources.iter().map(|resource| wire_name(&resource.key())),
-                ),
+                resources: resources
+                    .iter()
+                    .map(|resource| wire_name(&resource.key()))
+                    .collect(),
                 ..describe(answer)
             };
             if !host.routes.is_empty() {

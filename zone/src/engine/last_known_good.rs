@@ -96,7 +96,10 @@ pub(crate) async fn release_postponed(store: Store, engine: EngineHandle) {
         let mut events = store.watch(store.view().revision());
         let released = store.update("certificate validity", |view| {
             let (updates, next) = plan_release(view, clock::now().as_second());
-            let keys = Vec::from_iter(updates.keys().filter_map(|name| parse_metadata_key(name)));
+            let keys: Vec<_> = updates
+                .keys()
+                .filter_map(|name| parse_metadata_key(name))
+                .collect();
             (
                 system_change::split_into_proposals(Vec::new(), updates),
                 (keys, next),
@@ -144,17 +147,19 @@ pub(crate) async fn release_postponed(store: Store, engine: EngineHandle) {
 /// Returns the updates for the Secrets with a kept version, and the time until the next is due.
 fn plan_release(view: &View, now: i64) -> (MetadataChanges, Option<Duration>) {
     let kept = all_versions(view).filter(|(key, _)| has_certificate(key));
-    let kept = Vec::from_iter(kept.filter_map(|(key, previous)| Some((view.get(&key)?, previous))));
+    let kept: Vec<_> = kept
+        .filter_map(|(key, previous)| Some((view.get(&key)?, previous)))
+        .collect();
     let starts = kept.iter().filter_map(|(current, previous)| {
         postponed_until(current.key.kind.as_str(), previous, &current.spec, now)
     });
     let next = starts
         .min()
         .map(|start| Duration::from_secs(start.abs_diff(now)));
-    let unchanged = Vec::from_iter(
-        kept.iter()
-            .map(|(current, _)| system_change::assert_unchanged(current)),
-    );
+    let unchanged: Vec<_> = kept
+        .iter()
+        .map(|(current, _)| system_change::assert_unchanged(current))
+        .collect();
     (metadata_updates_at(view, &unchanged, now), next)
 }
 

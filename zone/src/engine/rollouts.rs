@@ -214,7 +214,7 @@ impl Engine {
             let name = |service: &AvailableService| {
                 (service.mesh.clone(), service.tags.get(SERVICE).cloned())
             };
-            let known = BTreeSet::from_iter(services.iter().map(name));
+            let known: BTreeSet<_> = services.iter().map(name).collect();
             let all = index.available_services().into_iter();
             services.extend(all.filter(|service| !known.contains(&name(service))));
         }

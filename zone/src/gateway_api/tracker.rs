@@ -276,11 +276,19 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
                     to_parent(kind, name)?,
                 ])
             });
-            return Vec::from_iter(BTreeSet::from_iter(accepted.flatten()));
+            return accepted
+                .flatten()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect::<Vec<_>>();
         }
         _ if id.is_edge() => {
             let accepted = status.parents.iter().filter_map(accepting_gateway);
-            return Vec::from_iter(BTreeSet::from_iter(accepted.map(|name| (GATEWAY, name))));
+            return accepted
+                .map(|name| (GATEWAY, name))
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect::<Vec<_>>();
         }
         _ if !is_accepted(&status.conditions) => None,
         GATEWAY => Some(id.name.clone()),
@@ -289,7 +297,10 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
             .and_then(|set| Some(set.parent_ref.target(namespace)?.1)),
         _ => None,
     };
-    Vec::from_iter(gateway.map(|gateway| (GATEWAY, gateway)))
+    gateway
+        .map(|gateway| (GATEWAY, gateway))
+        .into_iter()
+        .collect()
 }
 
 /// The resolver sets `Programmed` only on listeners that cannot be served.

@@ -325,7 +325,7 @@ impl Attempt {
             .proxies
             .iter()
             .filter(|id| self.why_unusable(id).is_none());
-        let mut usable = Vec::from_iter(usable.cloned());
+        let mut usable: Vec<_> = usable.cloned().collect();
         usable.sort_by_cached_key(|id| {
             let hash = blake3::hash(format!("{} {id}", self.rollout.status.name).as_bytes());
             (!self.chosen.contains_key(id), *hash.as_bytes())
@@ -375,7 +375,9 @@ impl Attempt {
         });
         if let Some(result) = self.result() {
             let mut status = result.clone();
-            let new = Vec::from_iter(lost.filter(|reason| !result.unknown.contains(reason)));
+            let new: Vec<_> = lost
+                .filter(|reason| !result.unknown.contains(reason))
+                .collect();
             status.unknown.extend(new);
             return status;
         }

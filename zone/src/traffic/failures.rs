@@ -66,12 +66,15 @@ impl FailureDetector {
             let keys = http
                 .chain(tcp.values().flatten().cloned())
                 .chain([gateway.clone()]);
-            BTreeMap::from_iter(keys.map(|key| (original_key(&key), key)))
+            keys.map(|key| (original_key(&key), key))
+                .collect::<BTreeMap<_, _>>()
         });
         let direct_responses = LazyCell::new(|| {
             let routes = served.routes();
             let routes = routes.filter(|route| matches!(route.rule.action, ir::Action::Respond(_)));
-            BTreeSet::from_iter(routes.map(|route| route.id.to_string()))
+            routes
+                .map(|route| route.id.to_string())
+                .collect::<BTreeSet<_>>()
         });
         let mut sums: BTreeMap<ResourceKey, RequestResults> = BTreeMap::new();
         for series in report {

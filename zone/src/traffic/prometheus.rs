@@ -49,23 +49,26 @@ impl TrafficCounters {
     /// Appends the metrics in the Prometheus text format.
     pub(crate) fn write_metrics(&self, text: &mut String) {
         let table = self.lock();
-        let series = Vec::from_iter(table.totals().map(|(gateway, key, counts)| {
-            let route = RouteName::parse(&key.route);
-            let labels = format_labels(&[
-                ("role", "zone"),
-                ("zone", &self.zone),
-                ("mesh", &gateway.mesh),
-                ("gateway_kind", gateway.kind),
-                ("gateway", &gateway.name),
-                ("listener", &key.port.to_string()),
-                ("route_kind", route.kind),
-                ("route", route.name),
-                ("rule", route.rule),
-                ("match", route.r#match),
-                ("backend", &key.backend),
-            ]);
-            (labels, counts.clone())
-        }));
+        let series: Vec<_> = table
+            .totals()
+            .map(|(gateway, key, counts)| {
+                let route = RouteName::parse(&key.route);
+                let labels = format_labels(&[
+                    ("role", "zone"),
+                    ("zone", &self.zone),
+                    ("mesh", &gateway.mesh),
+                    ("gateway_kind", gateway.kind),
+                    ("gateway", &gateway.name),
+                    ("listener", &key.port.to_string()),
+                    ("route_kind", route.kind),
+                    ("route", route.name),
+                    ("rule", route.rule),
+                    ("match", route.r#match),
+                    ("backend", &key.backend),
+                ]);
+                (labels, counts.clone())
+            })
+            .collect();
         drop(table);
         // Writing to a string cannot fail.
         let _ = write_series(&series, text);
@@ -74,20 +77,25 @@ impl TrafficCounters {
 
     fn write_rate_limits(&self, text: &mut String) -> std::fmt::Result {
         // Copied, because requests wait for the lock.
-        let gateways = Vec::from_iter(self.rate_limits().0.iter().map(|(gateway, limits)| {
-            let labels = format_labels(&[
-                ("role", "zone"),
-                ("zone", &self.zone),
-                ("mesh", &gateway.mesh),
-                ("gateway_kind", gateway.kind),
-                ("gateway", &gateway.name),
-            ]);
-            let policies = limits.policies.iter();
-            let totals: Vec<_> = policies
-                .map(|(name, policy)| (name.clone(), policy.totals, policy.missing_keys))
-                .collect();
-            (labels, totals, limits.unanswered)
-        }));
+        let gateways: Vec<_> = self
+            .rate_limits()
+            .0
+            .iter()
+            .map(|(gateway, limits)| {
+                let labels = format_labels(&[
+                    ("role", "zone"),
+                    ("zone", &self.zone),
+                    ("mesh", &gateway.mesh),
+                    ("gateway_kind", gateway.kind),
+                    ("gateway", &gateway.name),
+                ]);
+                let policies = limits.policies.iter();
+                let totals: Vec<_> = policies
+                    .map(|(name, policy)| (name.clone(), policy.totals, policy.missing_keys))
+                    .collect();
+                (labels, totals, limits.unanswered)
+            })
+            .collect();
         writeln!(text, "{RATE_LIMIT_REQUESTS}")?;
         for (labels, policies, _) in &gateways {
             for (policy, totals, _) in policies {

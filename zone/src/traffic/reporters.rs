@@ -75,7 +75,10 @@ mod tests {
     fn invalid_or_silent_proxy_is_reported_until_it_recovers_or_restarts() {
         let mut reporters = Reporters::default();
         let named = |problems: Vec<Problem>| {
-            Vec::from_iter(problems.into_iter().map(|problem| problem.proxy))
+            problems
+                .into_iter()
+                .map(|problem| problem.proxy)
+                .collect::<Vec<_>>()
         };
         reporters.record(0, &id("silent"), true);
         reporters.record(0, &id("invalid"), false);

@@ -67,7 +67,7 @@ impl Session {
         let routes = &self.types[TypeUrl::Route as usize];
         let old = routes.obsolete_versions(TypeUrl::Route, snapshot).flatten();
         let old = old.filter(|index| snapshot.get(TypeUrl::Route, &index.name).is_some());
-        let named = BTreeSet::from_iter(old.flat_map(|index| &index.routes));
+        let named: BTreeSet<_> = old.flat_map(|index| &index.routes).collect();
         // The content of an earlier stream's index is unknown, but its tables are named `INDEX#...`.
         let is_of_unknown_index = |scope: &str| {
             scope.split_once('#').is_some_and(|(index, _)| {
@@ -106,7 +106,7 @@ impl Session {
         let old = old.and_then(|entry| entry.resource.as_ref());
         let is_new =
             |name: &&Arc<str>| old.is_none_or(|old| old.routes.binary_search(name).is_err());
-        let new = Vec::from_iter(index.routes.iter().filter(is_new));
+        let new: Vec<_> = index.routes.iter().filter(is_new).collect();
         if self.lacks_login_secret(&new, snapshot) {
             return Some(HoldReason::Pending);
         }

@@ -258,7 +258,7 @@ impl AcceptedConfig {
             );
             state.subscribed.clear();
             if !WILDCARD_TYPES.contains(&request.type_url.as_str()) {
-                let names = BTreeSet::from_iter(&request.resource_names_subscribe);
+                let names: BTreeSet<_> = request.resource_names_subscribe.iter().collect();
                 for (name, _) in state.held.extract_if(.., |name, _| !names.contains(name)) {
                     state.changed.insert(name, None);
                 }

@@ -256,7 +256,7 @@ impl PolicyCheck<'_> {
             value: Some(seconds.to_string()),
         });
         Decision::Deny(LocalReply {
-            response_edits: Vec::from_iter(retry_after),
+            response_edits: retry_after.into_iter().collect(),
             ..reply(ResponseSource::Policy, 503, reason)
         })
     }

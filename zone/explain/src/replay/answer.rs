@@ -122,7 +122,7 @@ impl Answer {
         let undecided = UNDECIDED
             .into_iter()
             .filter(|(name, _)| names.contains(name) && is_set(name));
-        let undecided = BTreeSet::from_iter(undecided.map(|(_, input)| input.to_owned()));
+        let undecided: BTreeSet<_> = undecided.map(|(_, input)| input.to_owned()).collect();
         Some(AnswerChange {
             route: String::new(),
             before: self.summary.clone(),
@@ -147,7 +147,7 @@ fn describe_backends(outcome: &RequestOutcome) -> String {
             None => text,
         }
     });
-    Vec::from_iter(described).join(", ")
+    described.collect::<Vec<_>>().join(", ")
 }
 
 /// Converts `requestTimeout` to `request timeout`.

@@ -16,7 +16,7 @@ const BASE: [&str; 4] = [
 /// Returns a route from rules of the form `PREFIX SERVICE [HEADER=VALUE]`.
 fn route(rules: &[&str]) -> String {
     let rules = rules.iter().map(|rule| {
-        let words = Vec::from_iter(rule.split([' ', '=']));
+        let words: Vec<_> = rule.split([' ', '=']).collect();
         let header = match words[2..] {
             [name, value] => format!("{{match: EXACT, name: {name}, value: {value}}}"),
             _ => String::new(),

@@ -219,7 +219,7 @@ impl GatewayResolver {
             let gateway = NamespacedName::parse(&parent.gateway);
             let faults = gateway.map(|name| self.failover_faults(policy, &name));
             let faults = faults.unwrap_or_default();
-            let messages = Vec::from_iter(faults.iter().map(|fault| &*fault.message));
+            let messages: Vec<_> = faults.iter().map(|fault| &*fault.message).collect();
             parent
                 .conditions
                 .extend(faults.first().map(|first| ApiCondition {
@@ -258,7 +258,10 @@ impl GatewayResolver {
                 .iter()
                 .any(|target| target.reference.kind == "Gateway");
         let message = "spec.failover: applies only to a Gateway of the global control plane: write the Gateway and the policy there, with the class torii-global";
-        Vec::from_iter(is_local.then(|| ApiFailure::new("NotGlobal", message)))
+        is_local
+            .then(|| ApiFailure::new("NotGlobal", message))
+            .into_iter()
+            .collect()
     }
 
     fn unusable_addresses(
@@ -331,7 +334,11 @@ impl GatewayResolver {
             }
         }
         let more = (all.len() > MAX_NAMED_BACKENDS).then(|| "and more".to_owned());
-        let named = Vec::from_iter(all.into_iter().take(MAX_NAMED_BACKENDS).chain(more));
+        let named: Vec<_> = all
+            .into_iter()
+            .take(MAX_NAMED_BACKENDS)
+            .chain(more)
+            .collect();
         let message = format!(
             "spec.failover: these backends do not use the failover port: {}",
             named.join(", ")

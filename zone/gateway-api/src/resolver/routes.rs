@@ -290,7 +290,7 @@ fn references(failures: &[ApiFailure], remote: &BTreeSet<NamespacedName>) -> Api
     let messages = remote.iter().map(|service| {
         format!("Service {service} not found in this zone; its traffic fails over to another zone while one is ready")
     });
-    let message = Vec::from_iter(messages).join("; ");
+    let message = messages.collect::<Vec<_>>().join("; ");
     ApiCondition::new(RESOLVED_REFS, true, "FailingOver", message)
 }
 

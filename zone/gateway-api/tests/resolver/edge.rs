@@ -221,7 +221,9 @@ fn authorization_service_of_another_namespace_needs_grant() {
         );
     let usable = |zone: &Zone| {
         let attached = zone.route().rules[0].policies.iter();
-        Vec::from_iter(attached.map(|attached| attached.backend.as_ref().unwrap().is_ok()))
+        attached
+            .map(|attached| attached.backend.as_ref().unwrap().is_ok())
+            .collect::<Vec<_>>()
     };
     assert_eq!(usable(&zone), [false, false]);
     assert_eq!(

@@ -144,7 +144,7 @@ impl Ingresses {
 
     /// Returns the ingresses, ordered by the state of their connection and then by name.
     fn connected_first(&self) -> Vec<(&Arc<str>, &Ingress)> {
-        let mut ingresses = Vec::from_iter(&self.by_name);
+        let mut ingresses: Vec<_> = self.by_name.iter().collect();
         ingresses.sort_by_key(|(_, ingress)| ingress.connection);
         ingresses
     }

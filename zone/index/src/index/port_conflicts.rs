@@ -88,7 +88,7 @@ impl Index {
                 let (key, ports) = group.tcp_ports()?;
                 Some((proxy, key, ports))
             });
-            let gateways = Vec::from_iter(gateways);
+            let gateways: Vec<_> = gateways.collect();
             for (index, (proxy, key, ports)) in gateways.iter().enumerate() {
                 let others = gateways[..index].iter();
                 let others = others.filter(|(_, other, _)| other != key);

@@ -120,7 +120,8 @@ impl Tables {
                     .ok()
             })
         });
-        BTreeSet::from_iter(services)
+        services
+            .collect::<BTreeSet<_>>()
             .into_iter()
             .map(Arc::from)
             .collect()

@@ -84,6 +84,6 @@ impl Connectors {
 /// Returns the `Proxy-Authorization` header for the `USER:PASSWORD` in a proxy's URL.
 fn proxy_authorization(url: &Uri) -> Option<HeaderValue> {
     let (credentials, _) = url.authority()?.as_str().rsplit_once('@')?;
-    let credentials = BASE64.encode(Vec::from_iter(percent_decode_str(credentials)));
+    let credentials = BASE64.encode(percent_decode_str(credentials).collect::<Vec<_>>());
     HeaderValue::try_from(format!("Basic {credentials}")).ok()
 }

@@ -170,7 +170,7 @@ impl ChangeGate {
                 checks.push(outdated(kind, &with_policies, client, cache));
             }
         }
-        let late = BTreeSet::from_iter(try_join_all(checks).await?.into_iter().flatten());
+        let late: BTreeSet<_> = try_join_all(checks).await?.into_iter().flatten().collect();
         let is_late = |key: &&WatchedKey| {
             namespaces(key, cache)
                 .iter()

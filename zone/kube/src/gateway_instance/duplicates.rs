@@ -22,7 +22,7 @@ impl InstancesByGateway {
         if self.gateways.get(id).map(String::as_str) == gateway {
             return BTreeSet::new();
         }
-        let mut affected = BTreeSet::from_iter(self.previous_duplicate(id).cloned());
+        let mut affected: BTreeSet<_> = self.previous_duplicate(id).cloned().into_iter().collect();
         if let Some(old) = self.gateways.remove(id)
             && let Some(instances) = self.instances.get_mut(&old)
             && instances.remove(id)

@@ -31,7 +31,7 @@ impl DaemonSetSettings {
     /// Replaces the Deployment with a DaemonSet of the same pods. Its ports do not depend on the
     /// listeners, so the owner of a Gateway cannot take others, and a new listener restarts no pod.
     pub(super) fn convert(&self, objects: WorkloadObjects) -> WorkloadObjects<DaemonSet> {
-        let numbers = BTreeSet::from_iter(&self.host_ports);
+        let numbers: BTreeSet<_> = self.host_ports.iter().collect();
         let ports = numbers.into_iter().flat_map(|&number| {
             ["TCP", "UDP"].map(|protocol| ContainerPort {
                 container_port: number,
@@ -105,7 +105,7 @@ impl From<ObservedDaemonSet> for ObservedDeployment {
         };
         observed.status.ready_replicas = Some(status.number_ready);
         observed.status.unavailable_replicas = Some(status.number_unavailable);
-        observed.status.conditions = Some(Vec::from_iter(unavailable));
+        observed.status.conditions = Some(unavailable.into_iter().collect::<Vec<_>>());
         observed
     }
 }
@@ -140,5 +140,5 @@ pub(super) fn ready_nodes(pods: &[Pod], daemon_set: &ObjectMeta) -> Vec<String> 
         });
     let addresses = ready.flat_map(|status| status.host_ips.iter().flatten());
     let addresses: BTreeSet<_> = addresses.map(|address| address.ip.clone()).collect();
-    Vec::from_iter(addresses)
+    addresses.into_iter().collect()
 }

@@ -89,7 +89,10 @@ fn failover_port_is_added_to_service_without_restarting_pods() {
     definition.failover_ports = [20, 80].into();
     let after = objects(&desired(&definition), &ObservedInstance::default());
     let ports = after.service.spec.unwrap().ports.unwrap();
-    let names = Vec::from_iter(ports.iter().filter_map(|port| port.name.as_deref()));
+    let names: Vec<_> = ports
+        .iter()
+        .filter_map(|port| port.name.as_deref())
+        .collect();
     assert_eq!(names, ["tcp-53", "udp-53", "tcp-80", "tcp-20"]);
     assert_eq!(after.deployment, before.deployment);
 }

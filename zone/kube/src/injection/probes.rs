@@ -120,6 +120,6 @@ pub(super) fn keep_probes(lists: [&Value; 2]) -> RewrittenProbes {
         Remove the annotation, or list their ports in traffic.kuma.io/exclude-inbound-ports";
     RewrittenProbes {
         allowed: Vec::new(),
-        warnings: Vec::from_iter(has_probes.then(|| warning.to_owned())),
+        warnings: has_probes.then(|| warning.to_owned()).into_iter().collect(),
     }
 }

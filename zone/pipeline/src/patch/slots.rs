@@ -27,11 +27,10 @@ pub(super) fn keep_enforced(
     source: &Source,
     report: &mut Diagnostics,
 ) {
-    let slots = Vec::from_iter(
-        generated
-            .of_type(TypeUrl::ExtensionConfig)
-            .filter(|slot| slot::is_slot(&slot.name)),
-    );
+    let slots: Vec<_> = generated
+        .of_type(TypeUrl::ExtensionConfig)
+        .filter(|slot| slot::is_slot(&slot.name))
+        .collect();
     if slots.is_empty() {
         return;
     }
@@ -40,7 +39,10 @@ pub(super) fn keep_enforced(
         resource: &source.resource.key(),
     };
     let mut restored = BTreeSet::new();
-    let listeners = Vec::from_iter(patched.changed_since(TypeUrl::Listener, generated).cloned());
+    let listeners: Vec<_> = patched
+        .changed_since(TypeUrl::Listener, generated)
+        .cloned()
+        .collect();
     let mut edit = SnapshotEditor::new(patched, origins);
     for name in &listeners {
         let changed = edit.changed_listeners(PatchMatch { origin: "", name }, |listener| {

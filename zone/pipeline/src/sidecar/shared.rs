@@ -190,7 +190,8 @@ fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy
         .inbound
         .into_iter()
         .map(|inbound| reduce(inbound.tags));
-    let inbounds = BTreeSet::from_iter(tag_sets)
+    let inbounds = tag_sets
+        .collect::<BTreeSet<_>>()
         .into_iter()
         .map(|tags| Inbound {
             tags,

@@ -108,9 +108,9 @@ fn patch_cannot_remove_or_disable_slot() {
         let chains = listeners
             .values()
             .flat_map(|listener| listener["filterChains"].as_array().unwrap());
-        let first = Vec::from_iter(
-            chains.filter_map(|chain| chain.pointer("/filters/0/typedConfig/httpFilters/0")),
-        );
+        let first: Vec<_> = chains
+            .filter_map(|chain| chain.pointer("/filters/0/typedConfig/httpFilters/0"))
+            .collect();
         let is_slot = |filter: &&Value| {
             filter["name"].as_str().unwrap().starts_with("policies:")
                 && filter["disabled"].is_null()

@@ -67,7 +67,7 @@ pub(crate) fn offer(zone: &str, address: &str, port: u16, services: &[(&str, boo
     let services = services
         .iter()
         .map(|(name, ready)| json!({"name": format!("ns/{name}"), "port": 80, "ready": ready}));
-    let services = Vec::from_iter(services);
+    let services: Vec<_> = services.collect();
     let spec =
         json!({"gateway": "ns/edge", "addresses": [address], "port": port, "services": services});
     format!(
@@ -148,7 +148,7 @@ impl Zone {
             ),
             None => "local".to_owned(),
         });
-        Vec::from_iter(entries).join(" ")
+        entries.collect::<Vec<_>>().join(" ")
     }
 
     fn condition(&self, kind: &str, name: &str, r#type: &str) -> Option<ApiCondition> {
@@ -334,7 +334,7 @@ fn own_route_of_zone_neither_fails_over_nor_is_offered() {
     zone.put("type: HTTPRoute\nname: own.ns\nspec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}, {name: remote, port: 80}]}]}");
     let gateway = zone.ir();
     let endpoints = gateway.endpoints.values().flat_map(|all| &all.endpoints);
-    let ports = BTreeSet::from_iter(endpoints.map(|endpoint| endpoint.port));
+    let ports: BTreeSet<_> = endpoints.map(|endpoint| endpoint.port).collect();
     assert_eq!(ports, BTreeSet::from([7000]));
     assert!(zone.offered().is_empty());
 }
@@ -451,7 +451,10 @@ fn two_gateways_on_one_host_with_same_failover_port_conflict() {
     zone.put(&second.replace("edge", "other").replace("gw", "second"));
     let ports = |zone: &Zone| {
         let conflicts = zone.index.port_conflicts(|_| true);
-        Vec::from_iter(conflicts.iter().map(|conflict| conflict.port))
+        conflicts
+            .iter()
+            .map(|conflict| conflict.port)
+            .collect::<Vec<_>>()
     };
     assert_eq!(ports(&zone), [0; 0]);
     zone.put(&policy("Gateway", "other", ZONES));

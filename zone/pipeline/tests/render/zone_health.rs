@@ -86,14 +86,13 @@ impl Zone {
         let endpoints = self.gateway().endpoints;
         let mut clusters = endpoints.iter();
         let probe = clusters.find(|(name, _)| name.starts_with(ir::name::PROBE_PREFIX));
-        Vec::from_iter(
-            probe
-                .unwrap()
-                .1
-                .endpoints
-                .iter()
-                .map(|endpoint| endpoint.host.clone()),
-        )
+        probe
+            .unwrap()
+            .1
+            .endpoints
+            .iter()
+            .map(|endpoint| endpoint.host.clone())
+            .collect()
     }
 
     fn remove_instances(&mut self) {

@@ -72,7 +72,10 @@ fn without_policies(host: &ir::VirtualHost, name: &str, path: PathSpecifier) -> 
     Route {
         r#match: Some(RouteMatch {
             path_specifier: Some(path),
-            headers: Vec::from_iter((host.domain != name).then(|| authority(name))),
+            headers: (host.domain != name)
+                .then(|| authority(name))
+                .into_iter()
+                .collect(),
             ..RouteMatch::default()
         }),
         typed_per_filter_config: slot::configs(&HttpPolicies::none(), &host.policies)

@@ -41,7 +41,7 @@ pub(super) fn encode_config_head(name: &str, tags: Option<&str>) -> Vec<u8> {
         ignore_port_in_host_matching: true,
         // Header mutations of a route take precedence over those of its virtual host.
         most_specific_header_mutations_wins: true,
-        request_headers_to_add: Vec::from_iter(tags.map(tags::header)),
+        request_headers_to_add: tags.map(tags::header).into_iter().collect(),
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         // A route may reference a missing cluster. Its requests then fail with 500, instead of
         // Envoy rejecting the whole route configuration.

@@ -43,7 +43,7 @@ pub fn render(
 }
 
 fn listener(outbound: &ir::Outbound, port_reuse: PortReuse) -> XdsResource {
-    let mut clusters = Vec::from_iter(access_log::clusters(&outbound.logs));
+    let mut clusters: Vec<_> = access_log::clusters(&outbound.logs).collect();
     let mut shared_routes = None;
     let filter = match &outbound.traffic {
         OutboundTraffic::Http(http) => {

@@ -32,7 +32,7 @@ pub(crate) fn partition<'a>(
     routes: impl IntoIterator<Item = &'a TreeRoute>,
     min_own: usize,
 ) -> Leaves<'a> {
-    let routes = Vec::from_iter(routes);
+    let routes: Vec<_> = routes.into_iter().collect();
     let mut sorted: Vec<usize> = (0..routes.len()).collect();
     sorted.sort_by_key(|index| &routes[*index].key.text);
     let mut builder = Builder {

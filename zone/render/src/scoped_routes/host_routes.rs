@@ -101,7 +101,7 @@ mod tests {
         let mut routes = HostRoutes::default();
         let mut update = |names: &[&'static str]| {
             routes.update(names.iter().copied().map(Bytes::from).collect());
-            Vec::from_iter(routes.list.iter().map(|route| route.id))
+            routes.list.iter().map(|route| route.id).collect::<Vec<_>>()
         };
         assert_eq!(update(&["a", "b", "c"]), [1, 2, 3]);
         assert_eq!(update(&["d", "a", "c"]), [4, 1, 3]);

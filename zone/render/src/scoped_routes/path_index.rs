@@ -58,9 +58,14 @@ fn script(keys: &BTreeMap<&str, String>) -> Any {
     let entries = keys
         .iter()
         .map(|(prefix, key)| format!("[{}] = {}", lua_string(prefix), lua_string(key)));
-    let entries = Vec::from_iter(entries).join(", ");
-    let lengths = BTreeSet::from_iter(keys.keys().map(|prefix| prefix.len()));
-    let lengths = Vec::from_iter(lengths.iter().rev().map(usize::to_string)).join(", ");
+    let entries = entries.collect::<Vec<_>>().join(", ");
+    let lengths: BTreeSet<_> = keys.keys().map(|prefix| prefix.len()).collect();
+    let lengths = lengths
+        .iter()
+        .rev()
+        .map(usize::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     let source = format!(
         "local keys, lengths = {{{entries}}}, {{{lengths}}} \
          function envoy_on_request(r) \

@@ -208,7 +208,7 @@ impl LargeHost {
         leaves.entry("").or_default();
 
         let filters = all.iter().flat_map(|route| &route.filters[..]);
-        let filters = BTreeSet::from_iter(filters.chain(&self.filters).map(String::as_str));
+        let filters: BTreeSet<_> = filters.chain(&self.filters).map(String::as_str).collect();
         let head = TableView::new(&original.body).head;
         // Only the first lookup of a request enables and disables filters.
         let mut switches = view::retain(&head, |field, _| {
@@ -240,7 +240,7 @@ impl LargeHost {
             // A key from the first lookup starts with the name of a gateway, so no host selects this one.
             let key = format!("#{}", name.replace(':', "/"));
             let routes = indexes.iter().map(|index| &all[*index]);
-            let ids = Vec::from_iter(routes.clone().map(|route| route.id));
+            let ids: Vec<_> = routes.clone().map(|route| route.id).collect();
             if built.get(&name) != Some(&ids) {
                 output.upsert(TypeUrl::ScopedRoute, table::scope(&name, &key, &name));
                 output.upsert(TypeUrl::Route, self.tables.common.table(&name, routes));

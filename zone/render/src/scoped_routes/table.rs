@@ -107,7 +107,7 @@ impl SplitRouteTable {
         let mut previous = std::mem::take(&mut self.hosts);
         let mut common = Content::default();
         let reuse = |encoded| same_head.then(|| previous.remove(encoded)).flatten();
-        let reused = Vec::from_iter(hosts.iter().map(reuse));
+        let reused: Vec<_> = hosts.iter().map(reuse).collect();
         let mut known: KnownRoutes = previous
             .values_mut()
             .filter_map(|host| Some((host.domains.clone(), host.routes.take()?)))
@@ -165,11 +165,15 @@ impl Host {
         // A copy, because the kept routes of each host would hold another version of the whole body.
         let fields = HostView::new(&Bytes::copy_from_slice(encoded));
         let host = fields.decode_settings();
-        let domains = Vec::from_iter(host.domains.iter().map(|name| name.to_ascii_lowercase()));
+        let domains: Vec<_> = host
+            .domains
+            .iter()
+            .map(|name| name.to_ascii_lowercase())
+            .collect();
         let mut routes = Arc::unwrap_or_clone(known.remove(&domains).unwrap_or_default());
         routes.update(fields.routes);
         let mirrors = host.request_mirror_policies.iter();
-        let mut clusters = BTreeSet::from_iter(routes.clusters().into_iter().cloned());
+        let mut clusters: BTreeSet<_> = routes.clusters().into_iter().cloned().collect();
         clusters.extend(mirrors.map(|mirror| Arc::from(&*mirror.cluster)));
         let filters = SlotFilters::configured_by(Node::Host, &fields.settings)
             | routes.list.iter().map(|route| route.slot_filters).collect();

@@ -87,7 +87,7 @@ impl ZonePlanner {
             let state = (index.view(id)?, CountedGateway::of(index, id));
             Some((id.clone(), state))
         });
-        let current = BTreeMap::from_iter(current);
+        let current: BTreeMap<_, _> = current.collect();
         let before = VersionProblems::of_index(index, is_connected);
         let affected = batch
             .map(|batch| candidate.apply(batch))
@@ -95,7 +95,7 @@ impl ZonePlanner {
         let after = VersionProblems::of_index(candidate.index(), is_connected);
         let mut problems = [before, after];
 
-        let mut selected = BTreeSet::from_iter(affected.proxies.iter().chain(&affected.removed));
+        let mut selected: BTreeSet<_> = affected.proxies.iter().chain(&affected.removed).collect();
         if all_groups {
             selected.extend(current.keys());
         }
@@ -219,7 +219,7 @@ impl ZonePlanner {
         parameters: PlanParameters,
     ) -> Result<PlanEffects, Problem> {
         let [before, after] = &group.versions;
-        let samples = Vec::from_iter(samples.iter().map(WeightedSample::for_replay));
+        let samples: Vec<_> = samples.iter().map(WeightedSample::for_replay).collect();
         let mut effects = PlanEffects::default();
         if let Some(counted) = group.counted.as_ref()
             && parameters.tests
@@ -264,13 +264,12 @@ impl ZonePlanner {
             effects.notes = self.replay_notes(&effect.gateway, [&before.gateway, &after.gateway]);
         }
         let [old_ports, new_ports] = [before, after].map(|version| {
-            BTreeSet::from_iter(
-                version
-                    .gateway
-                    .listeners
-                    .iter()
-                    .map(|listener| listener.port),
-            )
+            version
+                .gateway
+                .listeners
+                .iter()
+                .map(|listener| listener.port)
+                .collect::<BTreeSet<_>>()
         });
         for port in new_ports.difference(&old_ports) {
             effects.notes.push(format!(

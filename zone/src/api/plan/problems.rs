@@ -48,7 +48,7 @@ impl VersionProblems {
     pub(super) fn added_since(&self, before: &Self, zone: &str) -> Vec<ReportedProblem> {
         let [mut old, mut new] = [before, self].map(|version| {
             let listed = version.sources.list(&version.errors).into_iter();
-            Vec::from_iter(listed.map(ReportedProblem::from))
+            listed.map(ReportedProblem::from).collect::<Vec<_>>()
         });
         for change in before.statuses.diff(&self.statuses) {
             let (DiffItem::Add(key, status)
@@ -62,10 +62,10 @@ impl VersionProblems {
             let previous = before.statuses.get(key).into_iter();
             old.extend(previous.flat_map(|status| configuration_problems(key, status)));
         }
-        let old = BTreeSet::from_iter(
-            old.iter()
-                .map(|problem| (&problem.resource, &problem.reason)),
-        );
+        let old: BTreeSet<_> = old
+            .iter()
+            .map(|problem| (&problem.resource, &problem.reason))
+            .collect();
         new.retain(|problem| !old.contains(&(&problem.resource, &problem.reason)));
         new.sort_by_key(|problem| !problem.is_error());
         // Only one proxy of each group was rendered, so no proxy is named.

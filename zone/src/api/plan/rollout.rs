@@ -104,7 +104,7 @@ impl AffectedGateway {
             || has_update(&old.endpoints, &new.endpoints)
             || !old.all_patches().eq(new.all_patches());
         let [before, after] = versions.map(listeners_with_tables);
-        let mut changed = Vec::from_iter(changed_keys(&before, &after));
+        let mut changed: Vec<_> = changed_keys(&before, &after).collect();
         if is_shared || changed.is_empty() {
             changed.extend(before.keys());
         }

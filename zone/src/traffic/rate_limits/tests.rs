@@ -29,19 +29,24 @@ impl Fixture {
         limits: &[(&str, usize)],
     ) -> Vec<(bool, u32, u64)> {
         let now = self.start + Duration::from_secs(second);
-        let limits = Vec::from_iter(limits.iter().map(|(descriptor, client)| {
-            let limit = LimitDescriptor::parse(descriptor).unwrap();
-            (limit, (*client as u128).to_le_bytes())
-        }));
+        let limits: Vec<_> = limits
+            .iter()
+            .map(|(descriptor, client)| {
+                let limit = LimitDescriptor::parse(descriptor).unwrap();
+                (limit, (*client as u128).to_le_bytes())
+            })
+            .collect();
         let statuses = self.table.of(&gateway(name), now).check(&limits, now);
         let statuses = statuses.into_iter().flatten();
-        Vec::from_iter(statuses.map(|status| {
-            (
-                status.refuses,
-                status.remaining,
-                status.until_reset.as_secs(),
-            )
-        }))
+        statuses
+            .map(|status| {
+                (
+                    status.refuses,
+                    status.remaining,
+                    status.until_reset.as_secs(),
+                )
+            })
+            .collect()
     }
 
     fn edge(&self) -> &GatewayLimits {

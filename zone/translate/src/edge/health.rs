@@ -85,7 +85,7 @@ fn required(host: &ir::VirtualHost, path: &str) -> Result<RequiredRule, String> 
         }
         Action::Redirect(_) | Action::Respond(_) => BTreeSet::new(),
     };
-    let clusters = Vec::from_iter(clusters);
+    let clusters: Vec<_> = clusters.into_iter().collect();
     let is_in_mesh = matches!(&route.rule.action, Action::Forward(forward)
         if forward.backends.iter().all(|backend| matches!(backend.target, ir::Target::Mesh(_))));
     Ok(RequiredRule {

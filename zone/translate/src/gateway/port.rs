@@ -50,7 +50,9 @@ impl Translator {
         } = context;
         let policies_of = |group: &ListenerGroup<'_>| {
             let listeners = group.listeners.iter();
-            Vec::from_iter(listeners.map(|(_, listener)| edge::kuma::of_listener(view, listener)))
+            listeners
+                .map(|(_, listener)| edge::kuma::of_listener(view, listener))
+                .collect::<Vec<_>>()
         };
         let all: Vec<_> = port.groups.iter().flat_map(policies_of).collect();
         let clients = PortClients::new(port.number, false, all.iter().map(Vec::as_slice));

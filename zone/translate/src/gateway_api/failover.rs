@@ -173,7 +173,7 @@ pub(super) fn add_zones(
     endpoints.localities = Some(ir::Localities {
         sources: Vec::new(),
         affinities: Vec::new(),
-        priorities: BTreeMap::from_iter(priorities),
+        priorities: priorities.collect(),
         weighs_zones: cluster.weighs_localities,
         overprovisioning: ir::Endpoints::FAILOVER_OVERPROVISIONING,
     });

@@ -152,7 +152,11 @@ impl TranslatedPorts {
             for chain in &mut chains {
                 let served: Vec<_> = match first.protocol {
                     ListenerProtocol::Http => by_source.values().copied().collect(),
-                    _ => Vec::from_iter(by_source.get(&chain.source).copied()),
+                    _ => by_source
+                        .get(&chain.source)
+                        .copied()
+                        .into_iter()
+                        .collect::<Vec<_>>(),
                 };
                 let secret = clients.apply(chain, &served, &name, report);
                 self.secrets

@@ -14,7 +14,7 @@ pub(crate) fn hostname_mismatch(certified: &[String], hostname: &str) -> Option<
     let covered = if hosts.is_empty() {
         "none (no subject alternative names)".to_owned()
     } else {
-        Vec::from_iter(hosts).join(", ")
+        hosts.into_iter().collect::<Vec<_>>().join(", ")
     };
     Some(format!(
         "no certificate matches {hostname}, so clients will reject the connection; certificate hostnames: {covered}"

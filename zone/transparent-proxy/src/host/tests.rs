@@ -179,7 +179,11 @@ fn nameservers_after_local_forwarder_are_not_redirected() {
         (vec![first, second], vec![first, second]),
         (vec![local], vec![local]),
     ] {
-        let parse = |all: Vec<&str>| Vec::from_iter(all.iter().map(|text| text.parse().unwrap()));
+        let parse = |all: Vec<&str>| {
+            all.iter()
+                .map(|text| text.parse().unwrap())
+                .collect::<Vec<_>>()
+        };
         assert_eq!(redirected_nameservers(&parse(servers)), parse(expected));
     }
 }

@@ -278,7 +278,7 @@ fn second_filter_chain_switches_to_scopes_after_they_arrive() {
 /// Builds a large host whose index selects `tables`, beside `others`. Each table has a name and the
 /// secret of its login, which is empty if it has none.
 fn indexed(revision: u64, tables: &[(&str, &str)], others: &[TypedResource]) -> Arc<DesiredConfig> {
-    let names = Vec::from_iter(tables.iter().map(|(name, _)| *name));
+    let names: Vec<_> = tables.iter().map(|(name, _)| *name).collect();
     let (type_url, index) = route("index", &names.concat(), &[]);
     let index = (type_url, index.with_routes(arcs(&names)));
     let mut resources = vec![scoped_listener("l", ""), scope("index", "index"), index];

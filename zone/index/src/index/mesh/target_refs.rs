@@ -124,7 +124,7 @@ impl MeshIndex {
             let mut backends = route.backends.iter();
             !backends.all(|backend| catalog.matches_same(&previous, backend, &route.identity, zone))
         });
-        let routes = BTreeSet::from_iter(routes.map(|route| &route.key));
+        let routes: BTreeSet<_> = routes.map(|route| &route.key).collect();
         if routes.is_empty() {
             return;
         }

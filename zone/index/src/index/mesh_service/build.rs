@@ -59,7 +59,10 @@ impl<'a> BackendInputs<'a> {
             .filter_map(|(_, member)| member.mesh_service());
         let identities = specs.flat_map(|spec| &spec.identities);
         let identities = identities.map(|identity| identity.spiffe_id(&key.mesh));
-        backend.identities = Vec::from_iter(identities.collect::<BTreeSet<_>>());
+        backend.identities = identities
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect::<Vec<_>>();
         backend.local = (!backend.is_remote).then(|| self.local_service(&members, port));
         let remotes = self.remote_endpoints(&members, port);
         backend.remote = (!remotes.is_empty()).then_some(RemoteService { remotes });

@@ -301,7 +301,11 @@ async fn route_and_policy_wait_for_the_watch_of_the_other() {
         }
         let desired = |key: &ResourceKey| gate.restrict(key, desired_state(key, cache), cache);
         let (written, deleted) = writer.accept_all(tokio::time::Instant::now(), 1, desired);
-        Vec::from_iter(written.into_iter().chain(deleted).map(|key| key.name))
+        written
+            .into_iter()
+            .chain(deleted)
+            .map(|key| key.name)
+            .collect::<Vec<_>>()
     };
     let (mut cache, nothing) = (cluster(SyncTarget::Zone), [""; 0]);
     for gateway in ["a/world", "a/other"] {
@@ -375,8 +379,9 @@ fn affected_conditions_displace_no_others_and_disappear() {
     let (mut cache, set) = (cluster(SyncTarget::Zone), key(Kind::ListenerSet, "a/set"));
     let condition = |name: &str, reason: &str| json!({ "type": name, "status": "True", "reason": reason, "message": "" });
     let affected = |name: &str| condition(&format!("torii.io/{name}Affected"), "Affected");
-    let mut before =
-        Vec::from_iter((0..6).map(|number| condition(&format!("a.io/{number}"), "Ok")));
+    let mut before: Vec<_> = (0..6)
+        .map(|number| condition(&format!("a.io/{number}"), "Ok"))
+        .collect();
     before.push(affected("Gone"));
     let before = json!({ "status": { "conditions": before } });
     put_with(
@@ -393,13 +398,12 @@ fn affected_conditions_displace_no_others_and_disappear() {
     ];
     let status = json!({ "observedGeneration": 1, "conditions": conditions }).to_string();
     let status = patch(&report(Kind::ListenerSet, "a/set", &status), &cache, &set).unwrap();
-    let types = Vec::from_iter(
-        status["conditions"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|condition| &condition["type"]),
-    );
+    let types: Vec<_> = status["conditions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|condition| &condition["type"])
+        .collect();
     assert_eq!(
         json!([types[0], types[6], types[7]]),
         json!(["Programmed", "a.io/5", "torii.io/OneAffected"])
@@ -415,7 +419,9 @@ fn http3_opens_udp_ports_of_https_listeners() {
         let gateway = key(Kind::Gateway, id);
         assert!(cache.take_changes().definitions.contains(&gateway));
         let ports = cache.definition(&gateway).unwrap().ports.into_iter();
-        Vec::from_iter(ports.filter_map(|port| port.is_udp.then_some(port.number)))
+        ports
+            .filter_map(|port| port.is_udp.then_some(port.number))
+            .collect::<Vec<_>>()
     };
     let mut cache = cluster(SyncTarget::Zone);
     put(&mut cache, Kind::Gateway, "a/edge", spec);

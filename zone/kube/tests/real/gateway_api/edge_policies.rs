@@ -30,7 +30,7 @@ fn bind_tenant_role(fixture: &Fixture) {
             .iter()
             .map(move |plural| format!("{plural}.{group}"))
     });
-    let resources = Vec::from_iter(resources).join(",");
+    let resources = resources.collect::<Vec<_>>().join(",");
     fixture.run(&format!(
         "create role tenant --verb=get,create,patch --resource={resources}"
     ));
@@ -82,7 +82,7 @@ fn policies_are_enforced_and_report_their_status() {
     apply(&policy("AuthenticationPolicy", "second", web, "none: {}"));
     wait_for_reason("authenticationpolicy second", "Conflicted");
     let table = fixture.run("get authenticationpolicy second --no-headers");
-    let columns = Vec::from_iter(table.split_whitespace().take(4));
+    let columns: Vec<_> = table.split_whitespace().take(4).collect();
     assert_eq!(columns, ["second", "web", "False", "Conflicted"]);
 
     let filter = "{ type: ExtensionRef, extensionRef: { group: torii.io, kind: AuthorizationPolicy, name: late } }";

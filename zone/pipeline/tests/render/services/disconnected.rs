@@ -18,7 +18,7 @@ fn advertising(number: u8, tag_sets: &[&str]) -> String {
     let services = tag_sets.iter().map(|tags| {
         format!("{{mesh: default, instances: 1, tags: {{kuma.io/service: shop, kuma.io/zone: west, {tags}}}}}")
     });
-    let services = Vec::from_iter(services).join(", ");
+    let services = services.collect::<Vec<_>>().join(", ");
     west_ingress(number) + &format!("\nlabels: {{}}\navailableServices: [{services}]")
 }
 

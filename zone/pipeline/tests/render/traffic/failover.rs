@@ -37,7 +37,11 @@ fn start(
             &format!("port: {port}, zones: [{{from: [{senders}], to: [b, c]}}]"),
         ),
     ];
-    let documents = Vec::from_iter(common.iter().chain(zone_resources).map(String::as_str));
+    let documents: Vec<_> = common
+        .iter()
+        .chain(zone_resources)
+        .map(String::as_str)
+        .collect();
     let rendered = render(&network.zone(zone, &documents), "default", "gw", None);
     assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
     let uris = [
