@@ -55,7 +55,10 @@ impl GatewayAnswer {
                     _ => value.into_owned(),
                 }
             });
-            parts.insert(format!("header {name}"), Vec::from_iter(values).join(", "));
+            parts.insert(
+                format!("header {name}"),
+                values.collect::<Vec<_>>().join(", "),
+            );
         }
         Self(parts)
     }

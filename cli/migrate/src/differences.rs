@@ -177,7 +177,11 @@ fn report_references(
                 }
                 Some(ZoneRename { new, .. }) => format!("which does not match {new}"),
             };
-            let fields = Vec::from_iter(fields.iter().map(String::as_str)).join(", ");
+            let fields = fields
+                .iter()
+                .map(String::as_str)
+                .collect::<Vec<_>>()
+                .join(", ");
             let detail = format!(
                 "names zone {zone} in {fields}, {effect} ({})",
                 placed.owner()

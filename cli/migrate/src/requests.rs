@@ -124,7 +124,7 @@ impl TestedListener<'_> {
 pub fn from_resources(documents: &[KumaDocument], listener: &TestedListener<'_>) -> RequestList {
     let served = listener.hostnames(documents);
     // Without a MeshGateway, nothing is known about the listener.
-    let unknown = BTreeSet::from_iter(served.is_empty().then_some("*"));
+    let unknown: BTreeSet<_> = served.is_empty().then_some("*").into_iter().collect();
     let hosts = |mesh: &str, hostnames: &[Value]| -> BTreeSet<String> {
         let mut wanted: Vec<_> = hostnames.iter().map(text).collect();
         wanted.extend(wanted.is_empty().then_some("*"));

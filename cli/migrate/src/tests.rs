@@ -278,7 +278,9 @@ fn losses_are_what_only_one_product_has_and_what_differs() {
             .into_iter()
             .map(|document| (document.key, document.value));
         let changes = losses::find(&kuma, &stored.collect(), "").into_iter();
-        Vec::from_iter(changes.map(|change| format!("{:?} {}", change.effect, change.resource)))
+        changes
+            .map(|change| format!("{:?} {}", change.effect, change.resource))
+            .collect::<Vec<_>>()
     };
     let slow = timeout("slow", "");
     assert!(losses(&[MESH, GATEWAY, &allow, &deny, &slow]).is_empty());

@@ -116,7 +116,7 @@ pub(super) fn assumed_services(index: &Index, resources: &[Arc<Resource>]) -> Ve
     let used = gateways.flat_map(|gateway| gateway.services.values());
     let used = used.map(|service| &service.source.resource);
     let services = used.filter(|key| key.kind == BackendService::DESCRIPTOR.name);
-    let mut missing = BTreeSet::from_iter(services.map(ResourceRef::key));
+    let mut missing: BTreeSet<_> = services.map(ResourceRef::key).collect();
     for resource in resources {
         missing.remove(&resource.key);
     }

@@ -184,7 +184,11 @@ impl SubmitArgs {
 
 /// Tells the documents that are stored at completion from those that are stored already.
 fn render_staged(applied: &BatchResponse, rollout: &RolloutStatus) -> String {
-    let staged = BTreeSet::from_iter(rollout.resources.iter().map(|change| &change.resource));
+    let staged: BTreeSet<_> = rollout
+        .resources
+        .iter()
+        .map(|change| &change.resource)
+        .collect();
     let lines = applied.outcomes.iter().map(|document| {
         let is_staged = staged.contains(&ResourceKey::new(
             &document.kind,

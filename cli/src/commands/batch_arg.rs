@@ -69,7 +69,7 @@ impl BatchArgs {
         &self,
         on_skip: &mut dyn FnMut(&SkippedPath),
     ) -> Result<Manifests, Failure> {
-        let paths = Vec::from_iter(self.files.iter().chain(&self.more).cloned());
+        let paths: Vec<_> = self.files.iter().chain(&self.more).cloned().collect();
         let manifests = Manifests::read_with(&paths, ParseMode::Write, on_skip)?;
         // An empty directory is usually a failed checkout, and an empty file a failed generator.
         if self.prune

@@ -256,7 +256,7 @@ mod tests {
             ("get httproute shop", false),
             ("context use", false),
         ] {
-            let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+            let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
             let found = command_that_expects(NAME_ARGUMENTS, &words);
             assert_eq!(found.is_some(), expected, "{line}");
         }

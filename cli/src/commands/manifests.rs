@@ -281,7 +281,7 @@ mod tests {
             text: (*text).to_owned(),
             argument: 0,
         });
-        Manifests::parse(&Vec::from_iter(files), mode, &mut drop)
+        Manifests::parse(&files.collect::<Vec<_>>(), mode, &mut drop)
     }
 
     const MESH: &str = "type: Mesh\nname: a\n";

@@ -199,7 +199,7 @@ fn save_tests(path: &Path, samples: Vec<SampledRoute>) -> Result<usize, Failure>
         let key = (gateway, sample.route.clone(), sample.rule);
         Some((key, RouteTest::from_sample(sample)?))
     });
-    let tests = Vec::from_iter(BTreeMap::from_iter(by_rule).into_values());
+    let tests: Vec<_> = by_rule.collect::<BTreeMap<_, _>>().into_values().collect();
     let text = serialize_document(&tests, OutputFormat::Yaml)?;
     let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {

@@ -230,8 +230,9 @@ mod tests {
         ] {
             let mut words = line.split(' ').map(str::to_owned);
             let (kind, name) = (words.next().unwrap(), words.next());
-            let keys = ResourceArg { kind, name }.find_all(&Vec::from_iter(words), &scope(None));
-            let keys = keys.map(|keys| Vec::from_iter(keys.iter().map(ToString::to_string)));
+            let keys =
+                ResourceArg { kind, name }.find_all(&words.collect::<Vec<_>>(), &scope(None));
+            let keys = keys.map(|keys| keys.iter().map(ToString::to_string).collect::<Vec<_>>());
             let keys = keys.ok().map(|keys| keys.join(", "));
             assert_eq!(keys.as_deref(), expected, "{line}");
         }

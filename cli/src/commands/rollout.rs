@@ -193,12 +193,15 @@ impl RolloutTarget {
 
 /// Chooses the only unfinished rollout, or else the newest. Fails if `command` could mean several.
 fn default_name(all: &[RolloutStatus], command: Option<RolloutCommand>) -> Result<String, Failure> {
-    let mut choices = Vec::from_iter(all.iter().filter(|rollout| !rollout.phase.is_finished()));
+    let mut choices: Vec<_> = all
+        .iter()
+        .filter(|rollout| !rollout.phase.is_finished())
+        .collect();
     if command == Some(RolloutCommand::Retry) && !choices.is_empty() {
-        choices = Vec::from_iter(
-            all.iter()
-                .filter(|rollout| rollout.phase != RolloutPhase::Completed),
-        );
+        choices = all
+            .iter()
+            .filter(|rollout| rollout.phase != RolloutPhase::Completed)
+            .collect::<Vec<_>>();
     }
     let chosen = match (&choices[..], command) {
         ([only], _) => Some(*only),
@@ -207,7 +210,7 @@ fn default_name(all: &[RolloutStatus], command: Option<RolloutCommand>) -> Resul
             let names = several
                 .iter()
                 .map(|rollout| format!("{} ({})", rollout.name, rollout.phase));
-            let names = Vec::from_iter(names).join(", ");
+            let names = names.collect::<Vec<_>>().join(", ");
             return Err(Failure::Usage(format!(
                 "name the rollout to {command}: {names}"
             )));

@@ -91,12 +91,11 @@ impl WaitArgs {
             timeout: DEFAULT_TIMEOUT,
             change,
         };
-        let keys = Vec::from_iter(
-            rollout
-                .resources
-                .iter()
-                .map(|staged| staged.resource.clone()),
-        );
+        let keys: Vec<_> = rollout
+            .resources
+            .iter()
+            .map(|staged| staged.resource.clone())
+            .collect();
         Ok(Some(wait.run(client, revision, keys, terminal).await))
     }
 

@@ -57,7 +57,11 @@ pub(crate) fn zone_headline(zone: &RolloutZoneStatus) -> String {
 
 /// A cause can come from Envoy, and must not imitate other lines.
 fn with_causes(parts: &[&str]) -> String {
-    let parts = Vec::from_iter(parts.iter().copied().filter(|part| !part.is_empty()));
+    let parts: Vec<_> = parts
+        .iter()
+        .copied()
+        .filter(|part| !part.is_empty())
+        .collect();
     single_line(&parts.join(": ")).into_owned()
 }
 
@@ -109,7 +113,7 @@ fn describe_origin(rollout: &RolloutStatus) -> String {
         text.push_str(" on the global control plane");
     }
     if !rollout.expected.is_empty() {
-        let names = Vec::from_iter(rollout.expected.iter().map(ToString::to_string));
+        let names: Vec<_> = rollout.expected.iter().map(ToString::to_string).collect();
         text.push_str(&format!("\nexpected signals: {}", names.join(", ")));
     }
     text

@@ -242,7 +242,10 @@ fn render_drains(zones: &[ReportedZone]) -> String {
 /// Renders a row for each hostname, and a column for each zone.
 fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
     let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
-    let header = Vec::from_iter(["HOSTNAME"].into_iter().chain(zones.iter().copied()));
+    let header: Vec<_> = ["HOSTNAME"]
+        .into_iter()
+        .chain(zones.iter().copied())
+        .collect();
     let mut table = TextTable::new(&header, color);
     let mut rows: Vec<_> = entries
         .chunk_by(|left, right| left.hostname == right.hostname)

@@ -14,7 +14,7 @@ pub(crate) fn render(report: &TrafficReport, color: bool) -> String {
         None => "No matching requests were counted recently.\n".to_owned(),
         Some(first) => {
             let headers = cells(first).into_iter().map(|(header, ..)| header);
-            let mut table = TextTable::new(&Vec::from_iter(headers), color);
+            let mut table = TextTable::new(&headers.collect::<Vec<_>>(), color);
             for row in &report.rows {
                 table.row(cells(row).iter().map(|(_, text, style)| (&**text, *style)));
             }
@@ -125,7 +125,7 @@ mod tests {
             }],
         });
         let text = render(&serde_json::from_value(report).unwrap(), false);
-        let words = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(
             Vec::from_iter(text.lines().skip(1).map(words)),
             [

@@ -80,7 +80,7 @@ impl Browser {
         request
             .header("cookie", &self.cookie)
             .header("content-type", "application/x-www-form-urlencoded")
-            .body(Vec::from_iter(fields).join("&"))
+            .body(fields.collect::<Vec<_>>().join("&"))
     }
 
     async fn page(&self, path: &str) -> String {
@@ -128,7 +128,10 @@ async fn pages_and_streams_need_session_and_link_works_once() {
     let deployment = start().await;
     // The source lists the pages, so that a new one cannot be left out.
     let source = include_str!("../../../common/console/src/pages.rs");
-    let paths = Vec::from_iter(source.split('"').filter(|text| text.starts_with("/gui")));
+    let paths: Vec<_> = source
+        .split('"')
+        .filter(|text| text.starts_with("/gui"))
+        .collect();
     assert!(paths.len() > 10);
     let layout = deployment.layout();
     let console = ["console", "--no-browser"];

@@ -18,7 +18,9 @@ const LIMIT: u32 = 10;
 
 /// Returns a full password file and a limit for each value of `x-team`, on a route to `backend`.
 fn resources(backend: std::net::SocketAddr) -> String {
-    let users = Vec::from_iter((0..500).map(|number| format!("user-{number}:{HASH}")));
+    let users: Vec<_> = (0..500)
+        .map(|number| format!("user-{number}:{HASH}"))
+        .collect();
     let users = users.join("\\n");
     let target = "targetRefs: [{kind: Gateway, name: edge}]";
     format!(

@@ -33,7 +33,7 @@ async fn run(
     command: &str,
     input: &str,
 ) -> String {
-    let arguments = Vec::from_iter(command.split(' '));
+    let arguments: Vec<_> = command.split(' ').collect();
     match zone {
         Some(zone) => deployment.torii_in(zone, &arguments, input).await.unwrap(),
         None => deployment.torii(&arguments, input).await.unwrap(),
@@ -59,7 +59,7 @@ async fn global_policies_are_enforced_when_the_wait_ends_and_without_the_global(
     // A policy without its Secret closes only its own route.
     let private = policy("Authentication", "private", "HTTPRoute, name: private", JWT);
     let documents = [to_app("private"), private.clone(), to_app("shop")].join("---\n");
-    let arguments = Vec::from_iter(APPLY.split(' '));
+    let arguments: Vec<_> = APPLY.split(' ').collect();
     let stderr = expect_exit_code(3, deployment.torii(&arguments, &documents).await);
     assert!(
         stderr.contains("Secret kuma-demo/keys not found"),

@@ -348,7 +348,7 @@ async fn metric_names_have_no_hostnames() {
     let names = metrics
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE "));
-    let names = Vec::from_iter(names);
+    let names: Vec<_> = names.collect();
     assert!(
         names
             .iter()

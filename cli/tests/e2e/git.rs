@@ -16,7 +16,9 @@ async fn directory_is_previewed_applied_and_selected() {
     let dir = tempfile::tempdir().unwrap();
     let torii = async |line: &str| {
         let line = line.replace("DIR", dir.path().to_str().unwrap());
-        deployment.torii(&Vec::from_iter(line.split(' ')), "").await
+        deployment
+            .torii(&line.split(' ').collect::<Vec<_>>(), "")
+            .await
     };
     let file = |name: &str| dir.path().join(name);
     let example = repository_root().join("deploy/examples/git/shop");
@@ -109,7 +111,7 @@ async fn directory_is_previewed_applied_and_selected() {
     assert_eq!(deleted.trim(), "");
     let get = "get all -l torii.io/owner=shop -o name";
     let owned = torii(get).await.unwrap();
-    let mut owned = Vec::from_iter(owned.lines());
+    let mut owned: Vec<_> = owned.lines().collect();
     owned.sort_unstable();
     assert_eq!(owned, ["httproute/shop.kuma-demo", "mesh/m"]);
     torii("delete all -l torii.io/owner=shop").await.unwrap();

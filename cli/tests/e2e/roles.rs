@@ -22,7 +22,10 @@ async fn restarted_zone_enforces_roles_without_global() {
         issue("sam", "team-shop").await,
     );
     let in_east = async |token: &str, command: &str, input: &str| {
-        let arguments = Vec::from_iter(command.split(' ').chain(["--token", token.trim()]));
+        let arguments: Vec<_> = command
+            .split(' ')
+            .chain(["--token", token.trim()])
+            .collect();
         deployment.torii_in("east", &arguments, input).await
     };
     deployment

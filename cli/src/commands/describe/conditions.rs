@@ -69,7 +69,7 @@ pub(super) async fn policies(
         .filter(|change| EDGE_KINDS.contains(&&*change.kind));
     let lines = policies.filter_map(|policy| {
         let ancestor = policy.status.as_ref()?.parents.iter().find(is_own)?;
-        let conditions = Vec::from_iter(ancestor.conditions.iter().map(summary));
+        let conditions: Vec<_> = ancestor.conditions.iter().map(summary).collect();
         Some(format!(
             "{} {}/{}: {}",
             policy.kind,
@@ -92,9 +92,13 @@ async fn statuses(client: &RestClient) -> Result<Vec<StatusChange>, ClientError>
 }
 
 fn lines(status: &ObjectStatus) -> Vec<String> {
-    let mut lines = Vec::from_iter(status.conditions.iter().map(line));
+    let mut lines: Vec<_> = status.conditions.iter().map(line).collect();
     if !status.addresses.is_empty() {
-        let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
+        let addresses: Vec<_> = status
+            .addresses
+            .iter()
+            .map(|address| &*address.value)
+            .collect();
         lines.push(format!("Addresses: {}", addresses.join(", ")));
     }
     if let Some(budget) = &status.budget {

@@ -134,7 +134,12 @@ fn retained_requests(retained: &Value, is_closed: bool) -> String {
 /// Lists those of `fields` that the spec sets.
 fn present(policy: &Value, fields: &[&str]) -> String {
     let is_set = |field: &&&str| !policy["spec"][**field].is_null();
-    Vec::from_iter(fields.iter().filter(is_set).copied()).join(", ")
+    fields
+        .iter()
+        .filter(is_set)
+        .copied()
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]

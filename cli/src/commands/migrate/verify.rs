@@ -268,7 +268,8 @@ impl VerifyOutput {
 
     fn render(&self, color: bool) -> String {
         let mut table = TextTable::new(&["REQUEST", "PART", "OLD", "NEW"], color);
-        let join = |values: &BTreeSet<String>| Vec::from_iter(values.clone()).join(" or ");
+        let join =
+            |values: &BTreeSet<String>| values.clone().into_iter().collect::<Vec<_>>().join(" or ");
         for answer in &self.different {
             for AnswerDifference { part, old, new } in &answer.differences {
                 let request = answer.request.to_string();

@@ -83,7 +83,7 @@ impl Report {
             let lines = section.lines.iter().map(|line| format!("\n  {line}"));
             format!("{}{}", section.title, String::from_iter(lines))
         });
-        Vec::from_iter(sections).join("\n\n")
+        sections.collect::<Vec<_>>().join("\n\n")
     }
 
     /// Puts all lines into code blocks. Any client can choose the path of a sample, which must not
@@ -99,7 +99,7 @@ impl Report {
             let language = if section.is_diff { "diff" } else { "text" };
             format!("### {title}\n\n{fence}{language}\n{body}\n{fence}")
         });
-        Vec::from_iter(sections).join("\n\n")
+        sections.collect::<Vec<_>>().join("\n\n")
     }
 }
 

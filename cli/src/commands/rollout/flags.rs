@@ -33,7 +33,7 @@ pub(crate) struct RolloutArgs {
 impl RolloutArgs {
     /// Returns `None` without `--rollout`.
     pub(crate) fn parameters(self) -> Option<RolloutParameters> {
-        let names = Vec::from_iter(self.expect.iter().map(ToString::to_string));
+        let names: Vec<_> = self.expect.iter().map(ToString::to_string).collect();
         Some(RolloutParameters {
             strategy: self.rollout?,
             expect: (!names.is_empty()).then(|| names.join(",")),

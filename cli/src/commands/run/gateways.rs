@@ -160,7 +160,7 @@ fn choose(
     documents: &[Value],
     held: &mut PortOwners,
 ) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
-    let mut wanted = Vec::from_iter(documents.iter().filter_map(WantedProxy::of));
+    let mut wanted: Vec<_> = documents.iter().filter_map(WantedProxy::of).collect();
     wanted.sort_by_cached_key(|proxy| {
         let mut holders = proxy.ports.iter().filter_map(|port| held.get(port));
         let wants_other_port = holders.any(|holder| *holder != proxy.gateway);
@@ -260,7 +260,10 @@ impl<'a> Proxies<'a> {
         let entries = fs::read_dir(self.processes.dir.file(PROXIES_DIR));
         let files = entries.into_iter().flatten().flatten();
         let saved = files.filter_map(|entry| fs::read(entry.path().join(PROXY_FILE)).ok());
-        for proxy in Vec::from_iter(saved.filter_map(|json| serde_json::from_slice(&json).ok())) {
+        for proxy in saved
+            .filter_map(|json| serde_json::from_slice(&json).ok())
+            .collect::<Vec<_>>()
+        {
             let server = self.processes.proxy(&proxy)?;
             // A starting zone accepts connections long before it can configure a large gateway.
             server.set_variable(START_FROM_SAVED_ENV_VAR, Some("true"));
@@ -313,10 +316,11 @@ impl<'a> Proxies<'a> {
             }
         }
         let dir = &self.processes.dir;
-        for (proxy, running) in Vec::from_iter(
-            self.running
-                .extract_if(.., |proxy, _| !wanted.contains(proxy)),
-        ) {
+        for (proxy, running) in self
+            .running
+            .extract_if(.., |proxy, _| !wanted.contains(proxy))
+            .collect::<Vec<_>>()
+        {
             running.release().stop().await;
             // What remains is only started and stopped once more.
             let _ = fs::remove_dir_all(dir.file(&proxy.file("")));
@@ -396,11 +400,11 @@ mod tests {
         ];
         let mut held = PortOwners::from([(80, "Gateway shop/a".to_owned())]);
         let (proxies, _) = choose(&gateways, &mut held);
-        let names = Vec::from_iter(proxies.iter().map(|proxy| &*proxy.name));
+        let names: Vec<_> = proxies.iter().map(|proxy| &*proxy.name).collect();
         assert_eq!(names, ["a.shop", "c.shop"]);
 
         let (proxies, warnings) = choose(&gateways, &mut PortOwners::new());
-        let names = Vec::from_iter(proxies.iter().map(|proxy| &*proxy.name));
+        let names: Vec<_> = proxies.iter().map(|proxy| &*proxy.name).collect();
         assert_eq!(names, ["b.shop", "c.shop", "d-proxy"]);
         let [warning] = &Vec::from_iter(warnings)[..] else {
             panic!("expected one warning");

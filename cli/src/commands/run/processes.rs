@@ -189,7 +189,10 @@ impl Processes {
 
     fn joined_urls(&self, scheme: &str, port: u16) -> String {
         let hosts = self.joined.iter();
-        Vec::from_iter(hosts.map(|host| format!("{scheme}://{host}:{port}"))).join(",")
+        hosts
+            .map(|host| format!("{scheme}://{host}:{port}"))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// Waits until the global node is ready, and returns an administrator's access.

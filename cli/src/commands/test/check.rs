@@ -70,7 +70,9 @@ pub(super) fn mismatches(
 
     let request_headers = sent.map(|request| {
         let lines = request.headers.iter();
-        Vec::from_iter(lines.map(|line| (&*line.name, &*line.value)))
+        lines
+            .map(|line| (&*line.name, &*line.value))
+            .collect::<Vec<_>>()
     });
     check.headers("requestHeaders", &expect.request_headers, request_headers);
     let edits = reply.map(|reply| &reply.response_edits);
@@ -164,7 +166,7 @@ impl Checker {
                 let lines = lines
                     .iter()
                     .filter(|line| line.0.eq_ignore_ascii_case(name));
-                match &Vec::from_iter(lines.map(|line| line.1))[..] {
+                match &lines.map(|line| line.1).collect::<Vec<_>>()[..] {
                     [] => ABSENT.to_owned(),
                     values => values.join(","),
                 }
@@ -257,7 +259,7 @@ fn describe(outcome: &RequestOutcome) -> String {
 fn describe_shares(shares: &BTreeMap<String, f64>) -> String {
     let shares = shares.iter();
     let shares = shares.map(|(name, share)| format!("{name} {}%", (share * 10.0).round() / 10.0));
-    Vec::from_iter(shares).join(", ")
+    shares.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

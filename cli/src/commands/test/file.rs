@@ -174,12 +174,11 @@ pub(super) fn parse(text: &str, file: &str) -> Result<Vec<(u64, RouteTest)>, Fai
     };
     let entries: Result<Vec<Spanned<IgnoredAny>>, _> =
         serde_saphyr::from_str_with_options(text, options());
-    let lines = Vec::from_iter(
-        entries
-            .iter()
-            .flatten()
-            .map(|entry| entry.referenced.line()),
-    );
+    let lines: Vec<_> = entries
+        .iter()
+        .flatten()
+        .map(|entry| entry.referenced.line())
+        .collect();
 
     let mut track = serde_path_to_error::Track::new();
     let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options(), |yaml| {

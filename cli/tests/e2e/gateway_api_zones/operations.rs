@@ -14,11 +14,13 @@ const HTTPS_PORT: u16 = 8444;
 
 /// Runs a command whose arguments have no spaces.
 async fn torii(deployment: &LocalDeployment, line: &str) -> Result<String, LocalError> {
-    deployment.torii(&Vec::from_iter(line.split(' ')), "").await
+    deployment
+        .torii(&line.split(' ').collect::<Vec<_>>(), "")
+        .await
 }
 
 async fn torii_in_east(deployment: &LocalDeployment, line: &str) -> Result<String, LocalError> {
-    let arguments = Vec::from_iter(line.split(' '));
+    let arguments: Vec<_> = line.split(' ').collect();
     deployment.torii_in("east", &arguments, "").await
 }
 
@@ -153,11 +155,10 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
         .await
         .unwrap();
     let listed = torii_in_east(deployment, "get tlssecrets").await.unwrap();
-    let origins = Vec::from_iter(
-        listed
-            .lines()
-            .filter_map(|line| line.split(' ').next_back()),
-    );
+    let origins: Vec<_> = listed
+        .lines()
+        .filter_map(|line| line.split(' ').next_back())
+        .collect();
     assert_eq!(origins, ["ORIGIN", "zone", "global"]);
     let delete = "delete tlssecret tls -n kuma-demo";
     torii_in_east(deployment, delete).await.unwrap();

@@ -50,7 +50,7 @@ pub(super) async fn apply_and_check(deployment: &LocalDeployment) {
         "explain http://example.com:8081/limited --zone east",
         "inspect proxy default/edge-east --type policies",
     ] {
-        let arguments = Vec::from_iter(command.split(' '));
+        let arguments: Vec<_> = command.split(' ').collect();
         let output = deployment.torii(&arguments, "").await.unwrap();
         let names = ["slow.kuma-demo", "once.kuma-demo"];
         assert!(names.iter().all(|name| output.contains(name)), "{output}");

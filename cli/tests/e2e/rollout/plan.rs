@@ -47,7 +47,11 @@ fn routes(names: &[&str]) -> Vec<Value> {
 }
 
 fn join(documents: &[Value]) -> String {
-    Vec::from_iter(documents.iter().map(Value::to_string)).join("\n---\n")
+    documents
+        .iter()
+        .map(Value::to_string)
+        .collect::<Vec<_>>()
+        .join("\n---\n")
 }
 
 struct Fixture {

@@ -45,7 +45,7 @@ async fn wrong_expectation_fails_and_rule_without_test_is_listed() {
                 backend: name,
             }));
         }
-        let documents = Vec::from_iter(documents.iter().map(Value::to_string));
+        let documents: Vec<_> = documents.iter().map(Value::to_string).collect();
         write("shop.yaml", &documents.join("\n---\n"));
         write("tests.yaml", TESTS);
 

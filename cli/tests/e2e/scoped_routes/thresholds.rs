@@ -277,7 +277,7 @@ async fn requests_succeed_while_host_of_gateway_api_changes_form() {
     for (matches, is_split) in [(50, true), (10, false), (50, true), (1, false)] {
         let routes = (0..20).map(|route| {
             let numbers = (0..matches).map(|number| route * 50 + number);
-            let prefixes = Vec::from_iter(numbers.map(|number| format!("/api/{number}")));
+            let prefixes: Vec<_> = numbers.map(|number| format!("/api/{number}")).collect();
             http_route(&format!("canary-{route}"), &prefixes, true)
         });
         let routes = String::from_iter(routes);

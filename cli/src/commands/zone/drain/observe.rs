@@ -188,7 +188,7 @@ pub(super) fn describe_health(zone: &str, table: &[HostnameInZone]) -> String {
         }
     }
     let complete = by_zone.iter().filter(|(_, healthy)| **healthy == served);
-    let complete = Vec::from_iter(complete.map(|(zone, _)| *zone));
+    let complete: Vec<_> = complete.map(|(zone, _)| *zone).collect();
     let healthy: BTreeSet<_> = by_zone.values().flatten().collect();
     let elsewhere = if !complete.is_empty() {
         format!("; all are healthy in {}", complete.join(", "))

@@ -122,7 +122,7 @@ impl Site {
             .map(|host| format!("/run/hosts/bin/hosts.sh power_{action} {host}"));
         self.hosts
             .0
-            .run(&Vec::from_iter(commands).join(" && "))
+            .run(&commands.collect::<Vec<_>>().join(" && "))
             .await;
     }
 
