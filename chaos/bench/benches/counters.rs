@@ -74,7 +74,7 @@ fn main() -> Fallible<()> {
     }))?;
 
     let median = |value: fn(&[[f64; 2]; 2]) -> f64| {
-        let mut values = Vec::from_iter(times.iter().map(value));
+        let mut values: Vec<_> = times.iter().map(value).collect();
         values.sort_by(f64::total_cmp);
         quantile(&values, 0.5)
     };

@@ -61,7 +61,7 @@ pub async fn compare(
         samples.push([times[0], times[1], times[0] / times[1]]);
     }
     for (index, key) in keys.into_iter().enumerate() {
-        let mut values = Vec::from_iter(samples.iter().skip(1).map(|sample| sample[index]));
+        let mut values: Vec<_> = samples.iter().skip(1).map(|sample| sample[index]).collect();
         values.sort_by(f64::total_cmp);
         results.add(key, quantile(&values, 0.5));
     }

@@ -358,7 +358,7 @@ impl SimCluster {
             let Some(probe) = node.probe().filter(|probe| probe.is_leader) else {
                 continue;
             };
-            let desired = Vec::from_iter(self.voters.iter().copied());
+            let desired: Vec<_> = self.voters.iter().copied().collect();
             if probe.voters != [desired] {
                 node.handle
                     .send_command(DriverCommand::ChangeVoters(members.clone()));

@@ -104,10 +104,14 @@ async fn bind_user(deployment: &LocalDeployment) -> BenchResult<RestClient> {
             "scope": {"namespaces": [team], "hostnames": [format!("*.{team}.example.com")]},
         })
     });
-    let bindings = Vec::from_iter(teams.chain([default]).map(|binding| binding.to_string()));
+    let bindings: Vec<_> = teams
+        .chain([default])
+        .map(|binding| binding.to_string())
+        .collect();
     deployment.apply(&bindings.join("\n---\n")).await?;
-    let groups =
-        Vec::from_iter((0..TEAMS_OF_USER).map(|team| format!("--group={}", team_name(team))));
+    let groups: Vec<_> = (0..TEAMS_OF_USER)
+        .map(|team| format!("--group={}", team_name(team)))
+        .collect();
     let mut generate = vec!["generate", "user-token", "--name=jo"];
     generate.extend(groups.iter().map(String::as_str));
     let token = deployment.torii(&generate, "").await?;

@@ -218,7 +218,7 @@ async fn storm(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures> 
     let started = Instant::now();
     let connect =
         |config| SimulatedZone::start(config, Storage::Resume(Arc::clone(&stored)), &runtime);
-    let connected = Vec::from_iter(fleet.simulated.iter().map(connect));
+    let connected: Vec<_> = fleet.simulated.iter().map(connect).collect();
     for zone in &connected {
         if zone.wait_for(change.revision).await?.routes == 0 {
             return Err("a zone did not receive the changed route".into());
@@ -358,7 +358,7 @@ impl Site {
                 });
                 route.to_string()
             });
-            let documents = Vec::from_iter(documents).join("\n---\n");
+            let documents = documents.collect::<Vec<_>>().join("\n---\n");
             client
                 .apply(documents, |index, _| index.to_string())
                 .await?;

@@ -260,7 +260,7 @@ async fn download(
         let offer = stored(&name).map(Offer::digests);
         request(name, String::new(), offer)
     });
-    let subscriptions = Vec::from_iter(subscriptions);
+    let subscriptions: Vec<_> = subscriptions.collect();
     stream.outgoing.send(subscriptions.concat().into())?;
     let (mut received, mut acks, mut sequence) = (Confirmed::default(), Vec::new(), 0);
     loop {

@@ -71,7 +71,7 @@ async fn wait_until_equal(deployment: &LocalDeployment, kind: &str, count: usize
             .skip(1)
             .filter_map(|line| line.split_whitespace().nth(1));
         let names = names.filter(|name| name.starts_with("route-") || name.starts_with("own-"));
-        Vec::from_iter(names.map(str::to_owned))
+        names.map(str::to_owned).collect::<Vec<_>>()
     };
     wait_until(
         &format!("both sides have {count} {kind}"),
@@ -116,7 +116,7 @@ fn served_routes() -> String {
         let route = route.replace("name: web", &format!("name: served-{number}"));
         route.replace("value: /", &format!("value: /served-{number}"))
     };
-    Vec::from_iter((0..300).map(route)).join("---\n")
+    (0..300).map(route).collect::<Vec<_>>().join("---\n")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -254,5 +254,5 @@ async fn counted_mismatches(deployment: &LocalDeployment, address: Ipv4Addr) -> 
     let counters = metrics.lines().filter(|line| {
         line.starts_with("torii_") && line.contains("digest_mismatches") && !line.ends_with(" 0")
     });
-    Vec::from_iter(counters).join("\n")
+    counters.collect::<Vec<_>>().join("\n")
 }

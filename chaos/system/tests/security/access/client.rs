@@ -116,7 +116,7 @@ impl ApiClient {
         let fields = fields.map(|(name, value)| format!("{name}={}", encode_segment(value)));
         let (form, body) = (
             "application/x-www-form-urlencoded",
-            Vec::from_iter(fields).join("&"),
+            fields.collect::<Vec<_>>().join("&"),
         );
         read(self.open(&Method::POST, path, form, &body).await).await
     }

@@ -145,7 +145,7 @@ impl User {
             return self.console.get(path).await;
         }
         let fields = body.split('&').filter_map(|field| field.split_once('='));
-        self.console.submit(path, &Vec::from_iter(fields)).await
+        self.console.submit(path, &fields.collect::<Vec<_>>()).await
     }
 
     /// Returns what is wrong with the response to a case.
