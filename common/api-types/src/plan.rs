@@ -350,7 +350,9 @@ mod tests {
         all.merge(replay("west", "GET a.shop.com /api/carts", "web", 1));
         all.merge(replay("east", "GET a.shop.com /old", "404", 1));
         let lines = all.groups.iter().map(|group| {
-            let (method, host, path) = (&group.method, &group.host, &group.path);
+            let method = &group.method;
+            let host = &group.host;
+            let path = &group.path;
             let zones = group.zones.join(",");
             format!("{} {method} {host}{path} {zones}", group.requests)
         });

@@ -274,7 +274,8 @@ impl StatusEvaluator {
         let results = stream::unfold(
             (changes, read, None),
             move |(mut changes, mut read, last)| {
-                let (evaluator, store) = (self.clone(), store.clone());
+                let evaluator = self.clone();
+                let store = store.clone();
                 async move {
                     if let Some((revision, pause, interval)) = last {
                         tokio::time::sleep(pause).await;

@@ -34,7 +34,9 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
 /// Formats a duration as Go does, truncated to whole seconds: `24h0m0s`, `1m30s`, `5s`.
 pub fn format(duration: Duration) -> String {
     let seconds = duration.as_secs();
-    let (hours, minutes, rest) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
+    let rest = seconds % 60;
     if hours > 0 {
         format!("{hours}h{minutes}m{rest}s")
     } else if minutes > 0 {

@@ -119,10 +119,8 @@ pub fn check_usable(chain_pem: &[u8], now: jiff::Timestamp) -> Result<(), MeshCa
     let chain = certificates_from_pem(chain_pem).map_err(|_| MeshCaError::NoCertificate)?;
     for (index, certificate) in chain.iter().enumerate() {
         let certificate = parse_certificate(index, certificate)?;
-        let (from, until) = (
-            certificate.validity().not_before,
-            certificate.validity().not_after,
-        );
+        let from = certificate.validity().not_before;
+        let until = certificate.validity().not_after;
         let constraints = certificate.name_constraints().ok().flatten();
         let mut subtrees = constraints
             .iter()

@@ -121,7 +121,8 @@ fn token_verification_cost_is_linear() {
         measure_time: true,
     };
     bounds.assert_linear("tokens", TOKENS, |text| {
-        let (token, now) = (bearer_or_raw(text), Timestamp::UNIX_EPOCH);
+        let token = bearer_or_raw(text);
+        let now = Timestamp::UNIX_EPOCH;
         let results = [
             Principal::user(token, &RING, now).err(),
             Principal::zone(token, "east", &RING, now).err(),

@@ -330,7 +330,8 @@ impl RestClient {
         let path = self.with_read_options(path);
         let first_page = self.request(&HttpRequest::get(&path)).await?;
         let page: ResourceList<Value> = first_page.decode()?;
-        let (mut items, mut next) = (page.items, page.next);
+        let mut items = page.items;
+        let mut next = page.next;
         while let Some(offset) = next.as_deref().and_then(next_offset) {
             let request = HttpRequest::get(format!("{path}&offset={offset}"));
             let page: ResourceList<Value> = self.call(request).await?;

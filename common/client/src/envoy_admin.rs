@@ -43,7 +43,8 @@ impl RestClient {
         mesh: &str,
         name: &str,
     ) -> Result<Vec<PolicyValue>, ClientError> {
-        let (mesh, name) = (encode_segment(mesh), encode_segment(name));
+        let mesh = encode_segment(mesh);
+        let name = encode_segment(name);
         let path = format!("/torii/proxies/{mesh}/{name}/policies");
         self.call(HttpRequest::get(path)).await
     }

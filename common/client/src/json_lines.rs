@@ -51,7 +51,8 @@ impl<'a> JsonLines<'a> {
                 let error = TransportError::TooLarge(self.max_line_bytes);
                 return Err(self.response.invalid(error));
             }
-            let (nodes, node) = (&self.client.nodes, self.response.node);
+            let nodes = &self.client.nodes;
+            let node = self.response.node;
             let chunk = tokio::select! {
                 biased;
                 chunk = self.response.http.unread.chunk() => chunk,

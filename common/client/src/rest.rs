@@ -279,7 +279,8 @@ impl RestClient {
         // The error to return if a write was interrupted and no later attempt got a final response.
         let mut unknown_outcome = None;
         loop {
-            let (mut tried, mut errors) = (Vec::new(), Vec::new());
+            let mut tried = Vec::new();
+            let mut errors = Vec::new();
             let mut retry = false;
             let mut last_response = None;
             while let Some(node) = self.nodes.next_untried(&tried) {

@@ -120,10 +120,8 @@ async fn interrupted_write_has_unknown_outcome_if_no_node_responds() {
 
 #[tokio::test]
 async fn interrupted_request_is_retried_only_if_idempotent() {
-    let (first, second) = (
-        StubServer::http(&[StubReply::Disconnect]).await,
-        StubServer::http(&[applied(9)]).await,
-    );
+    let first = StubServer::http(&[StubReply::Disconnect]).await;
+    let second = StubServer::http(&[applied(9)]).await;
     let client = client(&[first.url(), second.url()]);
     let request = HttpRequest::new(Method::POST, "/once");
     let error = client.request(&request).await.unwrap_err();
@@ -148,10 +146,8 @@ async fn retried_delete_treats_not_found_as_success() {
         404,
         r#"{"title":"Could not delete a resource","detail":"Not found"}"#,
     );
-    let (first, second) = (
-        StubServer::http(&[StubReply::Disconnect]).await,
-        StubServer::http(&[not_found]).await,
-    );
+    let first = StubServer::http(&[StubReply::Disconnect]).await;
+    let second = StubServer::http(&[not_found]).await;
     client(&[first.url(), second.url()])
         .delete(mesh(), "", "a")
         .await

@@ -39,9 +39,12 @@ impl Dialer {
         // The connector handles TLS because tonic's TLS support cannot reload certificates.
         let endpoint = tune_endpoint(Endpoint::from_shared(format!("http://{address}"))?);
         // Verify the peer by its node name, which does not change with its address.
-        let (tls, name) = (Arc::clone(&self.0), member.name.clone());
+        let tls = Arc::clone(&self.0);
+        let name = member.name.clone();
         let connector = tower::service_fn(move |_| {
-            let (tls, name, address) = (Arc::clone(&tls), name.clone(), address.clone());
+            let tls = Arc::clone(&tls);
+            let name = name.clone();
+            let address = address.clone();
             async move { connect(tls, name, &address).await.map(TokioIo::new) }
         });
         Ok(endpoint.connect_with_connector_lazy(connector))

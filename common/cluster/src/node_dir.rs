@@ -342,7 +342,8 @@ fn read_text(path: &Path) -> Result<String, NodeDirError> {
 fn read_node_key(path: &Path) -> Result<KeyPem, NodeDirError> {
     let next = path.join(NEXT_KEY_FILE);
     if next.exists() {
-        let (certificate, key) = (read_text(&path.join(CERTIFICATE_FILE))?, read_text(&next)?);
+        let certificate = read_text(&path.join(CERTIFICATE_FILE))?;
+        let key = read_text(&next)?;
         let pair = TlsIdentity::from_pem(certificate.as_bytes(), key.as_bytes())
             .and_then(ReloadableCert::new);
         if pair.is_ok() {

@@ -13,7 +13,8 @@ use torii_store::{DiskState, Error as StoreError, Membership, Store, Unreachable
 /// Returns the node's Raft settings and measurements.
 pub fn raft_timing(store: &Store) -> RaftTiming {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let (timing, members) = (store.timing(), store.members());
+    let timing = store.timing();
+    let members = store.members();
     let members = members.borrow();
     let round_trips = members.nodes.iter().filter_map(|node| {
         let round_trip = timing.round_trips.get(&node.id)?;
@@ -183,7 +184,8 @@ mod tests {
             nodes: (0..3).map(node).collect(),
             ..Membership::default()
         };
-        let (healthy, stalled) = (DiskState::Healthy, DiskState::Stalled { seconds: 80 });
+        let healthy = DiskState::Healthy;
+        let stalled = DiskState::Stalled { seconds: 80 };
         let problems = |disks: [DiskState; 3]| {
             let problems = disk_problems(&members, &(0..).zip(disks).collect());
             assert!(problems.iter().all(ReportedProblem::is_error));

@@ -74,7 +74,8 @@ impl ResourceAddress {
 
     /// Returns the path of the resource in the REST API.
     pub(crate) fn path(&self) -> String {
-        let (plural, name) = (self.kind.plural, encode_segment(&self.name));
+        let plural = self.kind.plural;
+        let name = encode_segment(&self.name);
         match self.kind.scope {
             Scope::Mesh => format!("/meshes/{}/{plural}/{name}", encode_segment(&self.mesh)),
             Scope::Global => format!("/{plural}/{name}"),
@@ -83,7 +84,9 @@ impl ResourceAddress {
 
     /// Returns the URL of a console page about the resource.
     pub(crate) fn url(&self, path: &str) -> String {
-        let (kind, mesh, name) = (self.kind.name, &self.mesh, &self.name);
+        let kind = self.kind.name;
+        let mesh = &self.mesh;
+        let name = &self.name;
         links::with_query(path, &[("kind", kind), ("mesh", mesh), ("name", name)])
     }
 

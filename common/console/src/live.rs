@@ -109,7 +109,8 @@ async fn send_updates<F: Future<Output = Option<ConsolePage>>>(
     mut changes: impl Stream<Item = ()> + Unpin,
     events: &mpsc::Sender<Event>,
 ) {
-    let (mut sent, mut sent_at) = (String::new(), Instant::now());
+    let mut sent = String::new();
+    let mut sent_at = Instant::now();
     // A static page has a stream only to learn that its session has ended.
     let mut is_static = false;
     loop {

@@ -113,8 +113,9 @@ impl LocalRestClient {
         &self,
         keys: &[ResourceKey],
     ) -> Result<Vec<ResourceStatus>, ConsoleError> {
-        let (mut kinds, mut meshes, mut names) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut kinds = BTreeSet::new();
+        let mut meshes = BTreeSet::new();
+        let mut names = BTreeSet::new();
         for key in keys {
             if has_status(key.kind.as_str()) {
                 kinds.insert(key.kind.as_str());
@@ -127,10 +128,8 @@ impl LocalRestClient {
             [mesh] => mesh,
             _ => "",
         };
-        let (kinds, names) = (
-            kinds.into_iter().collect::<Vec<_>>().join(","),
-            names.into_iter().collect::<Vec<_>>().join(","),
-        );
+        let kinds = kinds.into_iter().collect::<Vec<_>>().join(",");
+        let names = names.into_iter().collect::<Vec<_>>().join(",");
         let query = [
             ("kind", kinds.as_str()),
             ("mesh", mesh),

@@ -72,7 +72,9 @@ impl Table {
         owner: TokenOwner,
         lifetime: Duration,
     ) -> SessionSecrets {
-        let (now, secret, csrf) = (Instant::now(), random_secret(), random_secret());
+        let now = Instant::now();
+        let secret = random_secret();
+        let csrf = random_secret();
         let mut entries = self.lock();
         entries.retain(|_, entry| entry.expires > now);
         let user_sessions = entries.iter().filter(|(_, entry)| entry.user == user);
@@ -156,7 +158,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn code_works_once_until_it_expires_and_is_no_session() {
         let store = SessionStore::default();
-        let (first, second) = (store.issue_code("jo", "a"), store.issue_code("jo", "b"));
+        let first = store.issue_code("jo", "a");
+        let second = store.issue_code("jo", "b");
         assert!(store.find(&first).is_none());
         assert_eq!(store.redeem(&first).as_deref(), Some("a"));
         assert_eq!(store.redeem(&first), None);
@@ -167,10 +170,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn new_sessions_replace_only_oldest_of_same_user() {
         let store = SessionStore::default();
-        let (other, oldest) = (
-            store.start("kim", "t", TokenOwner::User).id,
-            store.start("jo", "t", TokenOwner::User).id,
-        );
+        let other = store.start("kim", "t", TokenOwner::User).id;
+        let oldest = store.start("jo", "t", TokenOwner::User).id;
         tokio::time::advance(Duration::from_secs(1)).await;
         let newer: Vec<_> = (0..MAX_PER_USER)
             .map(|_| store.start("jo", "t", TokenOwner::User).id)

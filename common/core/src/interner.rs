@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn text_is_ordered_as_by_ord() {
-        let (shared, copy) = ("abc", String::from("abc"));
+        let shared = "abc";
+        let copy = String::from("abc");
         let all = ["", &shared[..0], &shared[..2], shared, &copy, "b"];
         for left in all {
             for right in all {

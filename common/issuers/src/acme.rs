@@ -42,7 +42,8 @@ pub async fn run(
     reconcile_status: ReconcileStatus,
     certificate_status: impl Fn(&NamespacedName) -> Option<Arc<ObjectStatus>> + Send + Sync + 'static,
 ) {
-    let (store, trigger) = (context.store.clone(), Notify::new());
+    let store = context.store.clone();
+    let trigger = Notify::new();
     let reconciler = AcmeReconciler::new(context.clone());
     let shared = Arc::new(Shared {
         context,
@@ -58,7 +59,8 @@ pub async fn run(
 
 async fn order_while_leader(shared: &Arc<Shared>) {
     let store = &shared.context.store;
-    let (mut members, mut losses) = (store.members(), store.members());
+    let mut members = store.members();
+    let mut losses = store.members();
     while members
         .wait_for(|members| members.is_leader())
         .await

@@ -359,10 +359,8 @@ mod tests {
         let url = format!("https://localhost:{port}/");
         client.check_destination(&url).await.unwrap();
         assert!(client.check_url(&url.replace("https", "http")).is_err());
-        let (url, listener) = (
-            url.parse().unwrap(),
-            tokio::net::TcpListener::from_std(listener),
-        );
+        let url = url.parse().unwrap();
+        let listener = tokio::net::TcpListener::from_std(listener);
         let listener = listener.unwrap();
         tokio::select! {
             accepted = listener.accept() => drop(accepted.unwrap()),

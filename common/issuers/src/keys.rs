@@ -175,7 +175,8 @@ async fn keep_current(
             let is_changed = change.is_some();
             (change.into_iter().collect(), is_changed)
         });
-        let (issuer, namespace) = (&request.issuer, &request.namespace);
+        let issuer = &request.issuer;
+        let namespace = &request.namespace;
         let stored = stored.await;
         match (&fetched, &stored) {
             (_, Err(error)) => {

@@ -84,10 +84,8 @@ impl Offer {
 
     /// Returns the answer to [`Comparison::Differing`], or `None` if it would be too large.
     pub fn fingerprints(known: &Fingerprints, buckets: &[u64]) -> Option<Self> {
-        let (count, buckets) = (
-            bucket_count(known),
-            buckets.into_iter().collect::<BTreeSet<_>>(),
-        );
+        let count = bucket_count(known);
+        let buckets = buckets.iter().collect::<BTreeSet<_>>();
         let mut listed: Vec<_> = known.values().copied().collect();
         listed.retain(|fingerprint| buckets.contains(&(bucket(*fingerprint, count) as u64)));
         (listed.len() <= MAX_FINGERPRINTS).then_some(Self::Fingerprints(listed))

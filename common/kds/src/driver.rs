@@ -346,7 +346,8 @@ struct Timers {
 
 impl Timers {
     fn record_sent(&mut self, response: &sender::SenderResponse) {
-        let (type_name, nonce) = (response.type_name.clone(), response.nonce.clone());
+        let type_name = response.type_name.clone();
+        let nonce = response.nonce.clone();
         self.sent.push_back((type_name, nonce, Instant::now()));
     }
 

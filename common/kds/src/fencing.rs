@@ -71,7 +71,9 @@ impl FenceState {
         }
         let parse = || {
             let mut lines = std::str::from_utf8(bytes).ok()?.split('\n');
-            let (version, checkpoint, accepted) = (lines.next()?, lines.next()?, lines.next()?);
+            let version = lines.next()?;
+            let checkpoint = lines.next()?;
+            let accepted = lines.next()?;
             if version != "v1" || lines.next().is_some() {
                 return None;
             }

@@ -296,7 +296,8 @@ mod tests {
 
     #[test]
     fn insight_changes_only_when_service_is_added_or_removed() {
-        let (first, second) = (proxy("a", &["blue"]), proxy("b", &["blue"]));
+        let first = proxy("a", &["blue"]);
+        let second = proxy("b", &["blue"]);
         let mut services = ServiceInsights::from_resources(Variant::Hashed, [&first].into_iter());
         let mut apply_changes = |before: Option<&Arc<Resource>>, after: Option<&Arc<Resource>>| {
             let change = (

@@ -172,7 +172,8 @@ impl<'a> Search<'a> {
         requests: &Requests,
         policy: &Restriction,
     ) -> Result<bool, TooComplex> {
-        let (both, mut taken) = ([&requests.matcher; 2], Vec::new());
+        let both = [&requests.matcher; 2];
+        let mut taken = Vec::new();
         for other in self.overlapping(self.after, requests, false)? {
             let has_policy = || {
                 self.after

@@ -154,7 +154,8 @@ mod tests {
     fn large_writes_are_throttled_by_size() {
         let start = Instant::now();
         let mut limiter = WriteRateLimiter::new(start);
-        let (mut now, mut written) = (start, 0);
+        let mut now = start;
+        let mut written = 0;
         while now < start + Duration::from_secs(60) {
             let delay = limiter.record_write(&put_bytes("ingress", written, 1 << 20), now);
             assert_eq!(delay.is_some(), written >= 16, "write {written}");

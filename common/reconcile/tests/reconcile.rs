@@ -114,7 +114,8 @@ async fn plan_is_committed_once_with_reconciler_as_actor() {
         .unwrap();
     let allowed = Arc::new(AtomicBool::new(true));
     let reconciler = Twins { allowed };
-    let (running, status) = (store.clone(), ReconcileStatus::default());
+    let running = store.clone();
+    let status = ReconcileStatus::default();
     let trigger = Notify::new();
     let scenario = async {
         wait_until(&store, |view| view.get(&key("a-twin")).is_some()).await;

@@ -81,10 +81,8 @@ pub fn superseded_policies(
         return Vec::new();
     }
     let kind = key.kind.as_str();
-    let (route, permission) = (
-        TrafficRoute::DESCRIPTOR.name,
-        TrafficPermission::DESCRIPTOR.name,
-    );
+    let route = TrafficRoute::DESCRIPTOR.name;
+    let permission = TrafficPermission::DESCRIPTOR.name;
     let (mesh, kinds): (_, &[&str]) = match kind {
         "Mesh" => {
             let services = kuma::Mesh::decode(spec).unwrap_or_default().mesh_services;

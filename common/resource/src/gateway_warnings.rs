@@ -91,7 +91,8 @@ impl GatewayBinding<'_> {
                 other.spec.port != listener.spec.port
                     && match_rank(listener.tags, other.tags).is_some()
             })?;
-            let (port, other_port) = (listener.spec.port, other.spec.port);
+            let port = listener.spec.port;
+            let other_port = other.spec.port;
             Some(GatewayWarning {
                 resource: self.key.clone(),
                 field: format!("conf.listeners[{index}].tags"),
@@ -134,7 +135,8 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
         return Vec::new();
     }
     let routes = decode_all::<kinds::MeshGatewayRoute>(&related::routes(resources, is_relevant));
-    let (logs, permissions) = (decode_all(resources), decode_all(resources));
+    let logs = decode_all(resources);
+    let permissions = decode_all(resources);
     let routes_for = |tags: &Tags| {
         let selecting = routes
             .iter()

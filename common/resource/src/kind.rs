@@ -41,10 +41,8 @@ impl ValidatedSpec {
     ) -> Result<Self, prost::DecodeError> {
         let mut spec = K::Spec::decode(spec)?;
         // Like Kuma, validate the submitted spec before applying defaults (resources §3.14).
-        let (violations, strict_violations) = (
-            K::validate(&spec, context),
-            K::validate_strict(&spec, context),
-        );
+        let violations = K::validate(&spec, context);
+        let strict_violations = K::validate_strict(&spec, context);
         K::set_defaults(&mut spec, context);
         Ok(Self {
             violations,

@@ -274,7 +274,8 @@ pub fn compute(
 pub fn check_immutable(before: &Labels, after: &Labels) -> Violations {
     let mut violations = Violations::new();
     for label in IMMUTABLE_LABELS {
-        let (before, after) = (before.get(label), after.get(label));
+        let before = before.get(label);
+        let after = after.get(label);
         if before.is_some() && before != after {
             violations.add(
                 label_path(label),

@@ -38,7 +38,8 @@ pub fn check(
         return Ok(());
     }
     let reject = |field: &str, cause: String| {
-        let (name, mesh) = (&key.name, &key.mesh);
+        let name = &key.name;
+        let mesh = &key.mesh;
         let mut violations = Violations::new();
         violations.add(
             field,
@@ -66,7 +67,8 @@ pub fn check(
     let inbounds =
         inbounds.map(|(n, inbound)| (format!("networking.inbound[{n}].tags"), &inbound.tags));
     let gateway = gateway.map(|gateway| ("networking.gateway.tags".to_owned(), &gateway.tags));
-    let (mut tag_sets, no_tags) = (inbounds.chain(gateway).collect::<Vec<_>>(), Tags::new());
+    let mut tag_sets = inbounds.chain(gateway).collect::<Vec<_>>();
+    let no_tags = Tags::new();
     if tag_sets.is_empty() {
         tag_sets.push(("networking".to_owned(), &no_tags));
     }
@@ -102,7 +104,8 @@ fn exclusion(
             value == expected || expected == ANY && !value.is_empty()
         })
     };
-    let (requirements, restrictions) = (&constraints.requirements, &constraints.restrictions);
+    let requirements = &constraints.requirements;
+    let restrictions = &constraints.restrictions;
     if !requirements.is_empty() && !requirements.iter().any(is_match) {
         return Some("it matches none of constraints.dataplaneProxy.requirements".to_owned());
     }
@@ -175,10 +178,8 @@ mod tests {
 
     #[test]
     fn namespace_counts_without_its_tag() {
-        let (tenant, shop) = (
-            "k8s.kuma.io/namespace: tenant",
-            "k8s.kuma.io/namespace: shop",
-        );
+        let tenant = "k8s.kuma.io/namespace: tenant";
+        let shop = "k8s.kuma.io/namespace: shop";
         let gateway = |service| format!("gateway: {{tags: {{kuma.io/service: {service}}}}}");
         let constraints = [
             format!("restrictions: [{{tags: {{{tenant}}}}}]"),

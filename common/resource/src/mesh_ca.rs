@@ -246,7 +246,8 @@ fn parse_provided(
             .map_err(|(field, reason)| checker.at(name).reject(field, reason))
             .ok()
     };
-    let (certificate, key) = (read("cert"), read("key"));
+    let certificate = read("cert");
+    let key = read("key");
     Some(CaBackend {
         builtin: None,
         certificate: certificate?,

@@ -151,7 +151,8 @@ pub fn confining_namespace<'a>(
         return None;
     }
     let given = BTreeMap::from(labels);
-    let (mut expected, mut violations) = (given.clone(), Violations::new());
+    let mut expected = given.clone();
+    let mut violations = Violations::new();
     set_labels(
         kind,
         name,

@@ -138,7 +138,8 @@ pub fn for_route<'a, 'b, K: ConnectionPolicy>(
     backends: impl IntoIterator<Item = (&'b Tags, Option<&'a Policy<K>>)>,
 ) -> Option<&'a Policy<K>> {
     let mut seen = BTreeSet::new();
-    let (mut wildcard, mut specific) = (Vec::new(), Vec::new());
+    let mut wildcard = Vec::new();
+    let mut specific = Vec::new();
     for (destination, policy) in backends {
         let Some(policy) = policy.filter(|policy| seen.insert(policy.key.name.as_str())) else {
             continue;

@@ -150,7 +150,8 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         let ingress = |pairs: &[(&str, &str)]| invalid_labels(&ZoneIngress::DESCRIPTOR, pairs);
-        let (tunnel_port, target) = (label::TUNNEL_PORT, label::TUNNEL_TARGET_ZONE);
+        let tunnel_port = label::TUNNEL_PORT;
+        let target = label::TUNNEL_TARGET_ZONE;
         assert_eq!(ingress(&[]), [""; 0]);
         assert_eq!(ingress(&[(tunnel_port, "9000")]), [""; 0]);
         assert_eq!(ingress(&[(target, "west")]), [""; 0]);

@@ -50,7 +50,8 @@ fn backend(rng: &mut StdRng, has_outage: bool) -> Result<Vec<f64>> {
     let drift: Vec<f64> = (0..END / 30 + 2).map(|_| rng.sample(drift)).collect();
     let mut shares = bursts(rng, 600.0, 5.0, 0.05, 1.0)?;
     for (second, share) in shares.iter_mut().enumerate() {
-        let (from, to) = (drift[second / 30], drift[second / 30 + 1]);
+        let from = drift[second / 30];
+        let to = drift[second / 30 + 1];
         *share = share.max(0.001 * (from + (to - from) * (second % 30) as f64 / 30.0));
     }
     if has_outage {
@@ -147,7 +148,9 @@ fn run(seed: u64, change: Change, has_outage: bool) -> Result<Stage> {
         part: None,
     };
     let mut gate = HealthGate::new(BASELINE as u64, &BTreeSet::new());
-    let (mut served_until, mut first_rollback, mut failed) = (0, END, END);
+    let mut served_until = 0;
+    let mut first_rollback = END;
+    let mut failed = END;
     for second in 0..END {
         if second == BASELINE {
             gate.start_stage(StageGoal {
@@ -220,8 +223,10 @@ fn median(stages: &[Stage], time: impl Fn(&Stage) -> usize) -> usize {
 }
 
 fn main() -> Result<()> {
-    let (healthy, all) = (runs(0.0, false)?, runs(1.0, false)?);
-    let (five, one) = (runs(0.05, false)?, runs(0.01, false)?);
+    let healthy = runs(0.0, false)?;
+    let all = runs(1.0, false)?;
+    let five = runs(0.05, false)?;
+    let one = runs(0.01, false)?;
     let many = runs_with_routes(false, false)?;
     let figures = serde_json::json!({
         "runs": RUNS,

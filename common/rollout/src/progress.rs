@@ -368,7 +368,8 @@ impl Rollout {
         now: Timestamp,
     ) -> Result<(), CommandRefused> {
         use RolloutCommand::{Abort, Pause, Promote, Retry};
-        let (name, phase) = (&self.status.name, self.status.phase);
+        let name = &self.status.name;
+        let phase = self.status.phase;
         match command {
             Abort | Pause | Retry if phase == Phase::Completed => {
                 let revision = self.status.revision.map(|revision| revision.to_string());
@@ -444,12 +445,14 @@ impl Rollout {
     }
 
     fn position(&self) -> String {
-        let (number, count) = (self.status.stage + 1, self.status.stages.len());
+        let number = self.status.stage + 1;
+        let count = self.status.stages.len();
         format!("stage {number} of {count}")
     }
 
     fn pause_message(&self, cause: &str) -> String {
-        let (position, name) = (self.position(), &self.status.name);
+        let position = self.position();
+        let name = &self.status.name;
         format!("{position}: {cause}. `torii rollout promote {name}` continues")
     }
 

@@ -287,10 +287,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn equal_sources_evict_only_after_grace_period() {
         let limiter = PreauthLimiter::new(3);
-        let (first, second) = (
-            limiter.try_acquire(ip(1)).unwrap(),
-            limiter.try_acquire(ip(2)).unwrap(),
-        );
+        let first = limiter.try_acquire(ip(1)).unwrap();
+        let second = limiter.try_acquire(ip(2)).unwrap();
         sleep(EVICTION_GRACE_PERIOD / 2).await;
         let third = limiter.try_acquire(ip(3)).unwrap();
         assert!(
@@ -358,10 +356,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_unauthenticated_clients_time_out() {
         let limiter = PreauthLimiter::new(8);
-        let (trusted, anonymous) = (
-            limiter.try_acquire(ip(1)).unwrap(),
-            limiter.try_acquire(ip(1)).unwrap(),
-        );
+        let trusted = limiter.try_acquire(ip(1)).unwrap();
+        let anonymous = limiter.try_acquire(ip(1)).unwrap();
         trusted.mark_authenticated();
         let second = Duration::from_secs(1);
         assert_eq!(anonymous.evicted(second).await, EvictionReason::TimedOut);

@@ -96,7 +96,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn retry_is_due_once_per_rejection_unless_removed() {
         let retries = RetrySchedule::default();
-        let (mesh, route) = ("Mesh", "MeshGatewayRoute");
+        let mesh = "Mesh";
+        let route = "MeshGatewayRoute";
         retries.add(&mesh);
         retries.add(&route);
         retries.remove(&mesh);

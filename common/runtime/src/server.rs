@@ -153,12 +153,10 @@ pub async fn serve_tls(
     let acceptor = TlsAcceptor::from(tls);
     let options = Arc::new(options);
     accept_loop(listener, &stop, &options, |stream, remote, permit| {
-        let (acceptor, router, stop, options) = (
-            acceptor.clone(),
-            router.clone(),
-            stop.clone(),
-            Arc::clone(&options),
-        );
+        let acceptor = acceptor.clone();
+        let router = router.clone();
+        let stop = stop.clone();
+        let options = Arc::clone(&options);
         Box::pin(async move {
             // Boxed separately, so that a long-lived connection does not retain the handshake's
             // memory.
@@ -206,7 +204,9 @@ pub async fn serve_plain(
 ) -> io::Result<()> {
     let options = Arc::new(options);
     accept_loop(listener, &stop, &options, |stream, remote, permit| {
-        let (router, stop, options) = (router.clone(), stop.clone(), Arc::clone(&options));
+        let router = router.clone();
+        let stop = stop.clone();
+        let options = Arc::clone(&options);
         Box::pin(async move {
             let peer = PeerInfo {
                 extensions: Arc::default(),

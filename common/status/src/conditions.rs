@@ -50,7 +50,8 @@ pub(crate) fn publish(
 }
 
 fn served(status: &ResourceStatus) -> ApiCondition {
-    let (reason, message) = (status.reason.as_str(), status.message());
+    let reason = status.reason.as_str();
+    let message = status.message();
     match status.state {
         ServedState::Served => ApiCondition::new(SERVED, true, reason, message),
         ServedState::NotServed => ApiCondition::new(SERVED, false, reason, message),

@@ -298,7 +298,8 @@ impl Evidence {
             .filter(|key| !self.about(key).eq(newer.about(key)))
             .collect();
         for (old, new) in self.zones.iter().zip(&newer.zones) {
-            let (old, new) = (&old.policy_effects, &new.policy_effects);
+            let old = &old.policy_effects;
+            let new = &new.policy_effects;
             changed.extend(
                 old.keys()
                     .chain(new.keys())
@@ -324,10 +325,8 @@ impl Evidence {
                     && (before.acknowledged <= after.acknowledged || after.state == ProxyState::Pending)
                     && self.of_proxy(&old.name, before).eq(newer.of_proxy(&new.name, after))
             };
-            let (before, after) = (
-                old.proxies.iter().filter(&counts),
-                new.proxies.iter().filter(&counts),
-            );
+            let before = old.proxies.iter().filter(&counts);
+            let after = new.proxies.iter().filter(&counts);
             (&old.name, old.connected, old.kind) == (&new.name, new.connected, new.kind)
                 && report_error(old) == report_error(new)
                 && new.has_revision(old.epoch, old.revision)

@@ -79,7 +79,8 @@ pub(crate) async fn open(
 
     let purged = log::last_purged(&scan).map_err(|error| OpenError::from_io(&log_path, &error))?;
     let snapshot_path = config.data_dir.join("snapshots");
-    let (dir, snapshot_keys) = (env.snapshots(), keys.clone());
+    let dir = env.snapshots();
+    let snapshot_keys = keys.clone();
     let opened = run_blocking(simulated, move || SnapshotStore::open(dir, snapshot_keys)).await;
     let (snapshot_store, loaded) =
         map_join_error(opened)?.map_err(|error| OpenError::from_io(&snapshot_path, &error))?;
@@ -128,10 +129,8 @@ pub(crate) async fn open(
         simulated,
     );
     let log_reader = log.log_reader();
-    let (applied, compaction_due) = (
-        state_machine.subscribe_applied(),
-        state_machine.subscribe_compaction(),
-    );
+    let applied = state_machine.subscribe_applied();
+    let compaction_due = state_machine.subscribe_compaction();
     let peers = Peers::new(transport, config.peers.clone(), &config.timeouts);
     let peers = Arc::new(peers);
     let peer_acks = Arc::new(PeerAcks::default());

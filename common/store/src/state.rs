@@ -188,7 +188,8 @@ impl View {
     /// Returns `None` if anything may have changed, because a backup was restored or the audit log
     /// does not reach back far enough.
     pub fn changed_since(&self, before: &Self) -> Option<BTreeSet<&ResourceKey>> {
-        let (from, to) = (before.revision(), self.revision());
+        let from = before.revision();
+        let to = self.revision();
         // A standalone view has no audit log.
         if from == Revision::ZERO || self.epoch() != before.epoch() {
             return None;
@@ -227,7 +228,8 @@ impl View {
         mesh: &str,
     ) -> impl Iterator<Item = &'a Arc<Resource>> + use<'a> {
         let first = ResourceKey::new(kind, mesh, "");
-        let (kind, mesh) = (first.kind.clone(), first.mesh.clone());
+        let kind = first.kind.clone();
+        let mesh = first.mesh.clone();
         self.0
             .resources
             .range(first..)

@@ -67,7 +67,8 @@ impl NewerFormat {
 
     /// Checks that `magic` is not a later edition of `latest`. Both end in a format digit.
     pub(crate) fn check_magic(magic: &[u8; 8], latest: &[u8; 8]) -> Result<(), Self> {
-        let ([name @ .., format], [latest_name @ .., latest_format]) = (magic, latest);
+        let [name @ .., format] = magic;
+        let [latest_name @ .., latest_format] = latest;
         if name == latest_name && format.is_ascii_alphanumeric() && format > latest_format {
             return Err(Self(format!("unknown format {}", magic.escape_ascii())));
         }

@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn excess_lines_are_suppressed_and_reported() {
-        let (callsite, start) = (Identifier(&TestCallsite), Instant::now());
+        let callsite = Identifier(&TestCallsite);
+        let start = Instant::now();
         let mut state = ThrottleState::default();
         assert_eq!(state.take_reports(start), []);
         let written = |state: &mut ThrottleState, now| {

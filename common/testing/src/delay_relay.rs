@@ -55,8 +55,8 @@ async fn relay(client: TcpStream, target: SocketAddr, round_trip: Duration) -> i
     let server = TcpStream::connect(target).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let ((from_client, to_client), (from_server, to_server)) =
-        (client.into_split(), server.into_split());
+    let (from_client, to_client) = client.into_split();
+    let (from_server, to_server) = server.into_split();
     tokio::try_join!(
         copy(from_client, to_server, round_trip / 2),
         copy(from_server, to_client, round_trip / 2)

@@ -144,7 +144,8 @@ async fn accept_loop(
         };
         counters.accepted.fetch_add(1, Ordering::Relaxed);
         let fault = fault.subscribe();
-        let (stop, counters) = (stop.clone(), Arc::clone(&counters));
+        let stop = stop.clone();
+        let counters = Arc::clone(&counters);
         tokio::spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}

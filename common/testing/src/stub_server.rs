@@ -102,7 +102,8 @@ impl StubServer {
         let server = stub.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (server, tls) = (server.clone(), tls.clone());
+                let server = server.clone();
+                let tls = tls.clone();
                 tokio::spawn(async move {
                     match tls {
                         None => server.serve_connection(stream).await,

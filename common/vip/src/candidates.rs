@@ -50,7 +50,8 @@ impl VipAllocator {
     /// or .255, which look like network or broadcast addresses.
     pub fn candidates(self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
         let network = self.network();
-        let (first, host_mask) = (u32::from(network.network()), u32::from(network.hostmask()));
+        let first = u32::from(network.network());
+        let host_mask = u32::from(network.hostmask());
         let hasher = Sha256::new().chain_update(name).chain_update([0]);
         let hashed = (0_u32..).map(move |attempt| {
             let hash = hasher

@@ -65,7 +65,8 @@ impl VipCidrs {
     /// Fails if a CIDR is malformed, too small, too large or reserved, or if an IP family is given
     /// twice.
     pub fn parse<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> Result<Self, VipCidrError> {
-        let (mut v4, mut v6) = (None, None);
+        let mut v4 = None;
+        let mut v6 = None;
         for text in texts {
             let text = text.as_ref().trim();
             let invalid = |reason: String| VipCidrError {

@@ -76,7 +76,8 @@ impl HostnameSources {
     }
 
     fn add(&mut self, resource: &Resource) {
-        let (mesh, name) = (resource.key.mesh.as_str(), resource.key.name.as_str());
+        let mesh = resource.key.mesh.as_str();
+        let name = resource.key.name.as_str();
         let kind = resource.key.kind.as_str();
         if kind == Dataplane::DESCRIPTOR.name {
             let spec = resource.decode::<Dataplane>().unwrap_or_default();

@@ -86,7 +86,8 @@ impl VipTracker {
                 .map(|resource| self.hostnames_defined_by(resource))
                 .unwrap_or_default()
         };
-        let (before, after) = (hostnames(before), hostnames(after));
+        let before = hostnames(before);
+        let after = hostnames(after);
         for entry @ (name, _) in after.difference(&before) {
             let count = self.ref_counts.entry(entry.clone()).or_default();
             *count += 1;
@@ -149,7 +150,8 @@ impl VipTracker {
     ) -> VipAllocationPlan {
         self.dirty.extend(self.schedule.due(now));
         let mut plan = VipAllocationPlan::default();
-        let (mut uncommitted, mut missing_vip) = (BTreeSet::new(), Vec::new());
+        let mut uncommitted = BTreeSet::new();
+        let mut missing_vip = Vec::new();
         for name in std::mem::take(&mut self.dirty) {
             self.unallocated.remove(&name);
             let origin = self.origin(&name);

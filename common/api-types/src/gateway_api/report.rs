@@ -35,7 +35,8 @@ pub fn next_report(
         ..GatewayApiReport::default()
     };
     let before = sent.take().unwrap_or_default();
-    let (mut reported, mut bytes) = (Vec::new(), 0);
+    let mut reported = Vec::new();
+    let mut bytes = 0;
     let mut numbers = BTreeMap::new();
     for (id, status) in changed_entries(&before, current).filter(|(id, _)| id.global) {
         if bytes > max_bytes {
@@ -107,7 +108,8 @@ impl ReportedObjects {
             self.statuses.clear();
         }
         self.is_incomplete = report.continued;
-        let (mut names, mut decoded) = (Interner::<str>::default(), BTreeMap::new());
+        let mut names = Interner::<str>::default();
+        let mut decoded = BTreeMap::new();
         for mut object in std::mem::take(&mut report.objects) {
             let shared = shared_status(&report, &object);
             // Each status of the report is decoded once, whatever else its objects contain.

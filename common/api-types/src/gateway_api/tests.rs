@@ -46,7 +46,9 @@ fn event_has_everything_at_first_and_then_only_changes() {
 fn reports_in_parts_add_up_to_the_global_objects() {
     let global = routes(100);
     let mut current = global.update(id("HTTPRoute", "r1", false), status(9));
-    let (mut sent, mut received, mut parts) = (None, ReportedObjects::default(), 0);
+    let mut sent = None;
+    let mut received = ReportedObjects::default();
+    let mut parts = 0;
     while parts == 0 || received.is_incomplete {
         received.apply(next_report(&mut sent, &current, 500, ReportForm::Inline));
         parts += 1;
@@ -63,7 +65,8 @@ fn reports_in_parts_add_up_to_the_global_objects() {
 
 #[test]
 fn report_with_shared_statuses_is_smaller_and_has_the_same_effect() {
-    let (mut sent, mut received) = (None, ReportedObjects::default());
+    let mut sent = None;
+    let mut received = ReportedObjects::default();
     let common = status(1);
     let ids = routes(100).into_iter().map(|(id, _)| id);
     let mut current: StatusMap = ids.map(|id| (id, Arc::clone(&common))).collect();

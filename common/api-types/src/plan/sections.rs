@@ -104,7 +104,8 @@ fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
     let changed: Vec<_> = changed
         .map(|(noun, count)| counted(*count as u64, noun))
         .collect();
-    let (zones, changed) = (effect.zones.join(", "), changed.join(", "));
+    let zones = effect.zones.join(", ");
+    let changed = changed.join(", ");
     let mut lines = vec![format!("{} in {zones}: changes {changed}", effect.gateway)];
     let drains = effect.drains.iter();
     lines.extend(drains.map(|name| format!("  drains the connections of listener {name}")));
@@ -117,7 +118,8 @@ pub(super) fn describe_problems<'a>(
 ) -> impl Iterator<Item = (&'a str, String)> {
     let mut zones = BTreeMap::<_, Vec<&str>>::new();
     for problem in problems {
-        let (severity, text) = (problem.severity.as_str(), problem.clone().in_zone(""));
+        let severity = problem.severity.as_str();
+        let text = problem.clone().in_zone("");
         let entry = zones.entry((severity, text.to_string())).or_default();
         entry.push(&problem.zone);
         entry.dedup();
@@ -176,7 +178,8 @@ fn describe_replay(replay: &Replay) -> Vec<String> {
         .map(|group| request(group).chars().count());
     let width = widths.max().unwrap_or(0).min(60);
     let groups = replay.groups.iter().map(|group| {
-        let (share, change) = (percent(group.requests, replay.requests), &group.change);
+        let share = percent(group.requests, replay.requests);
+        let change = &group.change;
         let mut parts = vec![change.before.clone()];
         if change.before != change.after {
             parts = vec![format!("{} -> {}", change.before, change.after)];
@@ -187,7 +190,9 @@ fn describe_replay(replay: &Replay) -> Vec<String> {
         if !change.depends_on.is_empty() {
             parts.push(format!("depends on {}", change.depends_on.join(", ")));
         }
-        let (request, parts, zones) = (request(group), parts.join("; "), group.zones.join(", "));
+        let request = request(group);
+        let parts = parts.join("; ");
+        let zones = group.zones.join(", ");
         format!("{share:>6}  {request:width$}  {parts}  ({zones})")
     });
     let mut lines: Vec<_> = groups.collect();

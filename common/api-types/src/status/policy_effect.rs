@@ -21,7 +21,9 @@ pub struct PolicyEffect {
 /// Returns the counts of a zone's report by policy.
 pub fn policy_effects(report: &wire::PolicyEffects) -> BTreeMap<ResourceKey, PolicyEffect> {
     let entries = report.policies.iter().filter_map(|entry| {
-        let (name, routes, proxies) = (entry.policy.as_ref()?, entry.routes, entry.proxies);
+        let name = entry.policy.as_ref()?;
+        let routes = entry.routes;
+        let proxies = entry.proxies;
         let key = ResourceKey::new(&name.kind, &name.mesh, &name.name);
         Some((key, PolicyEffect { routes, proxies }))
     });

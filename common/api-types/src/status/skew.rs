@@ -111,7 +111,8 @@ fn unsupported(
     peer_version: &str,
     allowed: RangeInclusive<i64>,
 ) -> Option<String> {
-    let (release, other) = (parse(version)?, parse(peer_version)?);
+    let release = parse(version)?;
+    let other = parse(peer_version)?;
     if release.0 == other.0 && allowed.contains(&(i64::from(release.1) - i64::from(other.1))) {
         return None;
     }

@@ -84,9 +84,11 @@ impl LatencyPercentiles {
     pub fn of(counts: &Counts) -> Option<Self> {
         let total: f64 = counts.durations.iter().map(|count| *count as f64).sum();
         let percentile_ms = |share: f64| {
-            let (mut rank, mut lower) = (share * total, 0.0);
+            let mut rank = share * total;
+            let mut lower = 0.0;
             for (count, upper) in counts.durations.iter().zip(DURATION_BOUNDS_US) {
-                let (count, upper) = (*count as f64, upper as f64);
+                let count = *count as f64;
+                let upper = upper as f64;
                 if rank <= count {
                     return (lower + (upper - lower) * rank / count).round() / 1000.0;
                 }

@@ -65,7 +65,8 @@ impl AuthenticatedRequest {
     /// Terminates a long-lived response when the caller's token expires or is revoked, on shutdown,
     /// or in place of the first item after the caller has lost a permission.
     pub fn while_authorized<S: Stream>(&self, stream: S) -> impl Stream<Item = S::Item> + use<S> {
-        let (api, identity) = (self.api.clone(), self.identity.clone());
+        let api = self.api.clone();
+        let identity = self.identity.clone();
         let initial = self.permissions();
         let stream = stream
             .take_while(move |_| std::future::ready(api.permissions(&identity).includes(&initial)));

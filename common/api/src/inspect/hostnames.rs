@@ -275,7 +275,8 @@ fn list_hostnames(view: &View) -> HostnameList {
             }
         }
         for conflict in table.conflicts() {
-            let (provider, reason) = (conflict.provider.to_string(), conflict.reason.to_string());
+            let provider = conflict.provider.to_string();
+            let reason = conflict.reason.to_string();
             let key = (conflict.name.clone(), conflict.port, provider, reason);
             let meshes = conflicts.entry(key).or_default();
             // A provider can lose the same hostname more than once in one mesh.

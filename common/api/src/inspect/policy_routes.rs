@@ -176,7 +176,8 @@ async fn policy_values(
         &target,
         "read the policies of a proxy",
     )?;
-    let (view, zone) = (current_view(&request).await?, local_zone(&request));
+    let view = current_view(&request).await?;
+    let zone = local_zone(&request);
     let dataplane = find_dataplane(&view, &mesh, &name)?;
     scan_mesh(move || Policies::for_mesh(&view, &mesh, &zone).values(&dataplane)).await
 }

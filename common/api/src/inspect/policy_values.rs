@@ -122,8 +122,9 @@ impl<'a> PolicyValueCollector<'a> {
                 .clone()
                 .filter(|target| target.kind == TargetKind::Service);
             for target in services.collect::<BTreeSet<_>>() {
-                let (name, namespace, port) =
-                    (&target.name, &target.namespace, &target.section_name);
+                let name = &target.name;
+                let namespace = &target.namespace;
+                let port = &target.section_name;
                 let tag = format!("{name}_{namespace}_svc_{port}");
                 let service = tag.trim_end_matches('_');
                 let layers = policies.to_layers(kind, Destination::Tagged { service, zone }, &[]);

@@ -78,7 +78,8 @@ impl<'a> TargetRefs<'a> {
         let Some(gateway) = proxy.and_then(|proxy| claimed_gateway(&proxy.tags)) else {
             return Vec::new();
         };
-        let (routes, zone) = (self.table.for_routes(), self.zone_of(dataplane));
+        let routes = self.table.for_routes();
+        let zone = self.zone_of(dataplane);
         let mut found = Vec::new();
         for name in routes.names() {
             for kind in [TargetKind::HTTPRoute, TargetKind::GRPCRoute] {

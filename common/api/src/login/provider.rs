@@ -271,7 +271,8 @@ impl Provider {
         nonce: Option<&Nonce>,
     ) -> Result<Value, LoginError> {
         let invalid = |cause: &str| {
-            let (name, cause) = (&self.config.name, untrusted_message(cause));
+            let name = &self.config.name;
+            let cause = untrusted_message(cause);
             LoginError::Rejected(format!("invalid ID token for provider {name}: {cause}"))
         };
         let parsed = id_token.parse::<CoreIdToken>();

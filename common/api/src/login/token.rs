@@ -41,7 +41,8 @@ pub(super) async fn issue(
     user: UserClaims,
     reusable: Option<&str>,
 ) -> Result<Login, Problem> {
-    let (now, keys) = (Timestamp::now(), api.keys.load());
+    let now = Timestamp::now();
+    let keys = api.keys.load();
     let records = token_records::unexpired_tokens(&api.store.view(), &keys, now);
     let expires = now + provider.session_duration;
     let new = match reusable {

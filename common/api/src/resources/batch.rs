@@ -188,10 +188,8 @@ fn dry_run_documents(
     };
     let documents = batch.result_indexes().zip(results);
     let documents = documents.map(|(index, result)| {
-        let (before, after) = (
-            result.before.as_deref().and_then(to_json),
-            result.after.as_ref().and_then(to_json),
-        );
+        let before = result.before.as_deref().and_then(to_json);
+        let after = result.after.as_ref().and_then(to_json);
         AppliedDocument::new(index, &result.key, result.outcome).with_contents(before, after)
     });
     documents.collect()
@@ -239,8 +237,10 @@ impl ParsedBatch {
 
     fn from_documents(entries: Vec<ParsedDocument>, mut owner: Option<BatchOwner>) -> Self {
         let document_count = entries.len();
-        let (mut intents, mut indexes) = (Vec::new(), Vec::new());
-        let (mut parameters, mut invalid_count) = (Vec::new(), 0);
+        let mut intents = Vec::new();
+        let mut indexes = Vec::new();
+        let mut parameters = Vec::new();
+        let mut invalid_count = 0;
         let mut warnings = Vec::new();
         let mut skipped_restrictions = Vec::new();
         for (index, entry) in entries.into_iter().enumerate() {

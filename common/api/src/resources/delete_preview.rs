@@ -33,7 +33,8 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
             .map_err(|error| Problem::bad_request(format!("invalid list of resources: {error}")))
     })
     .await?;
-    let (view, permissions) = (request.api.store.view(), request.permissions());
+    let view = request.api.store.view();
+    let permissions = request.permissions();
     for key in &keys {
         authz::check_get(&permissions, key, view.get(key).map(|stored| &**stored))?;
     }

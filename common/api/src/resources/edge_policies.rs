@@ -127,7 +127,8 @@ fn is_from_cluster(labels: &Labels) -> bool {
 
 /// Data that does not exist is no violation. The policy then fails closed until it does.
 fn data_violations(resource: &Resource, after: &ProjectedState<'_>) -> Violations {
-    let (key, mut violations) = (&resource.key, Violations::new());
+    let key = &resource.key;
+    let mut violations = Violations::new();
     let check = |reference: &DataReference, data: &ResourceKey| {
         if !DATA_KINDS.contains(&reference.kind) {
             return None;
@@ -315,7 +316,8 @@ pub(crate) fn warnings(
             }
         }
         for target in written_targets(key, &put.spec, is_tenant) {
-            let (field, name) = (target.field(), &target.key);
+            let field = target.field();
+            let name = &target.key;
             if target.is_forbidden {
                 warnings.push(format!("{key}: {field}: has no effect, because only an administrator of all MeshGateways may target {name}"));
             } else if is_missing(&target)

@@ -17,7 +17,8 @@ pub(crate) async fn for_intents(
     request: &AuthenticatedRequest,
     intents: &[WriteIntent],
 ) -> Vec<String> {
-    let (view, permissions) = (request.api.store.view(), request.permissions());
+    let view = request.api.store.view();
+    let permissions = request.permissions();
     let changes: BTreeMap<ResourceKey, Option<Arc<Resource>>> = intents
         .iter()
         .filter(|intent| KINDS.contains(&intent.key().kind.as_str()))

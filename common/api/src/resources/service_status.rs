@@ -37,7 +37,8 @@ fn hostnames(view: &View, mode: &Mode) -> ServiceHostnames {
 
 /// Adds the generated hostnames of a zone to `list`.
 pub(crate) fn add_generated_hostnames(view: &View, mode: &Mode, list: &mut HostnameList) {
-    let (hostnames, leases) = (hostnames(view, mode), vip_changes::leases(view));
+    let hostnames = hostnames(view, mode);
+    let leases = vip_changes::leases(view);
     for service in hostnames.services() {
         let provider = format!("{} {}", service.key.kind, service.key.name);
         let meshes = vec![service.key.mesh.clone()];

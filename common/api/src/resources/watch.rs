@@ -87,7 +87,8 @@ impl WatchEventCache {
 pub(crate) async fn watch(request: AuthenticatedRequest) -> Result<Response, Problem> {
     let permissions = request.permissions();
     let (filter, watch) = start_watch(&request, &permissions)?;
-    let (api, identity) = (request.api.clone(), request.identity.clone());
+    let api = request.api.clone();
+    let identity = request.identity.clone();
     let initial_event = resync_if_rolled_back(&request, watch.last_revision()).await;
     let reader = Reader {
         initial_event,

@@ -274,7 +274,8 @@ impl Admission<'_> {
     }
 
     pub(super) fn author(self, rollout: &Rollout) -> Result<Principal, Problem> {
-        let (name, author) = (&rollout.status.author, &rollout.author);
+        let name = &rollout.status.author;
+        let author = &rollout.author;
         let keys = self.api.keys.load();
         let principal = Principal::rollout_author(name, &author.groups, &author.token_id, &keys);
         principal
@@ -300,7 +301,8 @@ impl Admission<'_> {
         let results: Vec<_> = requested
             .map(|change| write::dry_run_result(view, change))
             .collect();
-        let (mut secrets, mut errors) = (Vec::new(), Vec::new());
+        let mut secrets = Vec::new();
+        let mut errors = Vec::new();
         for (index, (intent, result)) in intents.iter().zip(&results).enumerate() {
             let reason = match (Staging::of(&result.key), result.outcome) {
                 (Some(Staging::Secret), Outcome::Created) => {
@@ -348,7 +350,8 @@ impl Admission<'_> {
         documents: Vec<Document>,
     ) -> Result<[Change; 3], Problem> {
         rollout.set_documents(self.view, &documents);
-        let (count, name) = (documents.len(), &rollout.status.name);
+        let count = documents.len();
+        let name = &rollout.status.name;
         let documents = RolloutDocuments(documents).put(self.view, name);
         if count > MAX_DOCUMENTS
             || matches!(&documents.op, Op::Put { spec, .. } if spec.len() > MAX_BYTES)

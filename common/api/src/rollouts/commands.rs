@@ -101,7 +101,8 @@ fn plan(
     mut rollout: Rollout,
     command: RolloutCommand,
 ) -> Result<Vec<Change>, Problem> {
-    let (api, now) = (&request.api, clock::now());
+    let api = &request.api;
+    let now = clock::now();
     let is_author = user_name(&request.identity) == Some(&rollout.status.author);
     if !(is_author && command == RolloutCommand::Abort) {
         Admission { api, view, now }.check_writer(&request.principal, &rollout)?;
@@ -114,7 +115,8 @@ fn plan(
         return Err(permissions.denied("promote a queued rollout", hint).into());
     }
     if command == RolloutCommand::Promote && rollout.is_awaiting_verdict() {
-        let (action, alternative) = ("promoting a running stage", "Wait for the stage to end");
+        let action = "promoting a running stage";
+        let alternative = "Wait for the stage to end";
         Strategies::new(view).check_skip(&rollout, &request.principal, action, alternative)?;
     }
     let before = rollout.clone();
@@ -136,7 +138,8 @@ fn plan_in_zone(
     status: &RolloutStatus,
     command: RolloutCommand,
 ) -> Result<Vec<Change>, Problem> {
-    let (name, permissions) = (&status.name, request.permissions());
+    let name = &status.name;
+    let permissions = request.permissions();
     if command != RolloutCommand::Abort {
         return Err(Problem::conflict(format!(
             "rollout {name} belongs to the global control plane: {command} it there. A zone can only abort it"

@@ -79,7 +79,8 @@ impl RolloutReader {
             .list(Rollout::KIND)
             .chain(view.list(RunningRollout::KIND));
         for record in records.filter(|record| has_name(&record.key.name)) {
-            let (name, revision) = (&record.key.name, record.modified.revision);
+            let name = &record.key.name;
+            let revision = record.modified.revision;
             let known = earlier
                 .remove(name)
                 .filter(|(decoded_at, _)| *decoded_at == revision);

@@ -108,8 +108,10 @@ impl RolloutReconciler {
 
     /// Checks that the author may still write the change, because canaries serve it already.
     fn check_author(&self, view: &View, rollout: &Rollout, now: Timestamp) -> Result<(), Problem> {
-        let (api, status) = (&self.api, &rollout.status);
-        let (admission, policy) = (Admission { api, view, now }, api.access.at(view));
+        let api = &self.api;
+        let status = &rollout.status;
+        let admission = Admission { api, view, now };
+        let policy = api.access.at(view);
         admission.author(rollout)?;
         let current = AdmittedAttempt {
             name: status.name.clone(),
@@ -184,7 +186,9 @@ fn beyond_limits<'a, T>(newest_first: impl Iterator<Item = (&'a str, usize, T)>)
         })
         .collect();
     ranked.sort_by_key(|(share, ..)| *share);
-    let (mut count, mut bytes, mut deleted) = (0, 0, Vec::new());
+    let mut count = 0;
+    let mut bytes = 0;
+    let mut deleted = Vec::new();
     for (_, size, rollout) in ranked {
         if count < MAX_FINISHED && bytes + size <= MAX_FINISHED_BYTES {
             (count, bytes) = (count + 1, bytes + size);

@@ -100,7 +100,8 @@ impl CertificateRole {
     }
 
     async fn reload(self, files: Arc<CertificateFiles>) {
-        let (flag, mut last_error) = (self.flag(), None);
+        let flag = self.flag();
+        let mut last_error = None;
         loop {
             expiry::record_metrics(&[self.expiry_of(&files)]);
             tokio::time::sleep(RELOAD_INTERVAL).await;

@@ -81,10 +81,8 @@ fn route(kind: &Descriptor, plural: &str, verb: Verb) -> (RestRoute, MethodRoute
         _ => format!("/{plural}"),
     };
     let item = format!("{list}/{{name}}");
-    let (read, write) = (
-        Action::ReadResource(kind.access),
-        Action::WriteResource(kind.access),
-    );
+    let read = Action::ReadResource(kind.access);
+    let write = Action::WriteResource(kind.access);
     let (method, path, action, handler) = match verb {
         Verb::Put => (Method::PUT, item, write, put(handle)),
         Verb::Delete => (Method::DELETE, item, write, delete(handle)),

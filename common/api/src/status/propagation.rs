@@ -141,7 +141,8 @@ struct Wait {
 
 impl Wait {
     fn evaluate(&mut self, evaluated: &Evaluated<'_>) -> PropagationStatus {
-        let (view, evidence) = (&evaluated.view, evaluated.tracker.evidence());
+        let view = &evaluated.view;
+        let evidence = evaluated.tracker.evidence();
         if self.change.is_none() && view.revision() >= self.revision {
             self.change = self.read_change(view, evidence.role());
         }

@@ -115,7 +115,8 @@ pub(super) async fn watch(
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
     let selection = Selection::parse(&request)?;
-    let (api, caller) = (request.api.clone(), request.identity.clone());
+    let api = request.api.clone();
+    let caller = request.identity.clone();
     let mut last: Option<ResourceStatuses> = None;
     // Whether the caller could read a resource cannot be decided once it is deleted.
     let mut shown = BTreeSet::new();
@@ -162,7 +163,8 @@ pub(super) async fn watch_gateway_api(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
-    let (api, caller) = (request.api.clone(), request.identity.clone());
+    let api = request.api.clone();
+    let caller = request.identity.clone();
     let mut last = None;
     let events = evaluator.watch(api.store.clone(), BATCH_DELAY, move |evaluated| {
         if evaluated.is_starting && last.is_none() {

@@ -174,7 +174,8 @@ pub(crate) async fn exchange(request: AuthenticatedRequest) -> Result<String, Pr
         Problem::bad_request("the join token is for a global node, not for a zone or a proxy")
     })?;
     // Every request has its own key. One that could be repeated would outlast a revocation of its result.
-    let (key, by) = (uuid::Uuid::new_v4(), request.identity.to_string());
+    let key = uuid::Uuid::new_v4();
+    let by = request.identity.to_string();
     if redeem(&request.api.store, token, &key.to_string(), &by).await? != JoinTokenState::Unused {
         return Err(Problem::conflict(
             "the join token was already used. If you did not expect this, find the token that it was exchanged for with `torii tokens list`, and revoke it. Issue a new join token with `torii generate join-token`",

@@ -119,7 +119,8 @@ async fn find_usage(api: &Api, key: &ResourceKey) -> Option<(TokenFamily, u64, S
 
 impl SigningKeyUsage {
     fn warning(&self) -> Option<String> {
-        let (users, zones) = (list(&self.users), list(&self.unknown_zones));
+        let users = list(&self.users);
+        let zones = list(&self.unknown_zones);
         let holders = match (users.is_empty(), zones.is_empty()) {
             (true, true) => return None,
             (false, true) => users,

@@ -28,7 +28,8 @@ async fn socket_issues_admin_token_even_without_signing_keys() {
         admin_socket::request_token(&data, "1h").await.is_err(),
         "no server is running yet"
     );
-    let (store, keys) = (fixture.api.store.clone(), fixture.api.keys.clone());
+    let store = fixture.api.store.clone();
+    let keys = fixture.api.keys.clone();
     let server = admin_socket::serve(
         data.clone(),
         "node a".to_owned(),

@@ -309,10 +309,8 @@ async fn dataplane_that_mesh_excludes_is_not_created_or_updated() {
     assert_eq!(apply(&fixture, &dataplane("old", "a")).await.status, 200);
     let revision = fixture.revision();
     for name in ["old", "new"] {
-        let (path, body) = (
-            format!("/meshes/default/dataplanes/{name}"),
-            dataplane(name, "b"),
-        );
+        let path = format!("/meshes/default/dataplanes/{name}");
+        let body = dataplane(name, "b");
         for response in [
             fixture.put(&path, &body).await,
             apply(&fixture, &body).await,

@@ -73,7 +73,8 @@ async fn key_rotation_must_add_and_use_new_key_before_deleting_old() {
 #[tokio::test]
 async fn caller_cannot_revoke_own_token() {
     let fixture = Fixture::global().await;
-    let (caller, other) = (admin_token(), admin_token());
+    let caller = admin_token();
+    let other = admin_token();
     let list = |token: &str| secret(REVOCATIONS, &format!("a,{}", id(token).unwrap()));
     let put_as_caller = |body: &str| {
         let bearer = format!("Bearer {caller}");

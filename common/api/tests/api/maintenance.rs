@@ -77,7 +77,8 @@ async fn maintenance_operations_are_audited() {
         .iter()
         .map(|record| {
             let change = &record.changes[0];
-            let (revision, by) = (record.revision, &record.by);
+            let revision = record.revision;
+            let by = &record.by;
             format!("{revision} {by}: {} {:?}", change.key, change.outcome)
         })
         .collect();

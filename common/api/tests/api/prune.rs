@@ -79,7 +79,8 @@ async fn one_revision_creates_updates_adopts_and_deletes_and_one_undo_reverts_it
     apply(&fixture, PRUNE, &["a", "b", "c"].map(route)).await;
     apply(&fixture, "owner=blog", &[route("blog")]).await;
     apply(&fixture, "", &["adopted", "manual"].map(route)).await;
-    let (before, revision) = (routes(&fixture), fixture.revision());
+    let before = routes(&fixture);
+    let revision = fixture.revision();
 
     let documents = [route("a"), changed_route("b"), route("d"), route("adopted")];
     let preview = apply(&fixture, &format!("{PRUNE}&dryRun=true"), &documents).await;
@@ -256,7 +257,8 @@ async fn concurrent_requests_leave_exactly_one_directory() {
 async fn retried_request_reports_its_deletes_and_prunes_nothing_newer() {
     let fixture = Fixture::global().await;
     apply(&fixture, PRUNE, &["a", "b"].map(route)).await;
-    let (documents, key) = ([route("a")], [("idempotency-key", "k")]);
+    let documents = [route("a")];
+    let key = [("idempotency-key", "k")];
     let first = send(&fixture, PRUNE, &documents, &key).await;
     apply(&fixture, PRUNE, &["a", "c"].map(route)).await;
     let retried = send(&fixture, PRUNE, &documents, &key).await;

@@ -26,10 +26,8 @@ fn is_same_key(left: &PublicKey, right: &SigningKey) -> bool {
 
 #[test]
 fn highest_serial_signs_and_all_keys_verify() {
-    let (old, new) = (
-        SigningKey::generate().unwrap(),
-        SigningKey::generate().unwrap(),
-    );
+    let old = SigningKey::generate().unwrap();
+    let new = SigningKey::generate().unwrap();
     // Serial 10 is higher than 9, although its name sorts first.
     let resources = [
         key_secret("user-token-signing-key-10", &new),
@@ -48,10 +46,8 @@ fn highest_serial_signs_and_all_keys_verify() {
 
 #[test]
 fn canonical_name_wins_for_duplicate_serial() {
-    let (padded, plain) = (
-        SigningKey::generate().unwrap(),
-        SigningKey::generate().unwrap(),
-    );
+    let padded = SigningKey::generate().unwrap();
+    let plain = SigningKey::generate().unwrap();
     let mut resources = [
         key_secret("user-token-signing-key-0002", &padded),
         key_secret("user-token-signing-key-2", &plain),
@@ -147,7 +143,8 @@ fn replaced_key_verifies_but_does_not_sign() {
         name: "jo".to_owned(),
         groups: Vec::new(),
     };
-    let (now, lifetime) = (jiff::Timestamp::now(), std::time::Duration::from_secs(60));
+    let now = jiff::Timestamp::now();
+    let lifetime = std::time::Duration::from_secs(60);
     let is_valid = |ring: &KeyRing, key, serial| {
         let token = issue(&claims, key, serial, now, lifetime).unwrap();
         verify_user(&token, ring, now).is_ok()

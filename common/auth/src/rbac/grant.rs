@@ -27,7 +27,8 @@ impl Rule {
         };
         let listed = kind_set(|kind| is_listed(kind.descriptor.name));
         let of_class = |access| kind_set(|kind| kind.descriptor.access == access);
-        let (open, secret) = (of_class(Access::Open), of_class(Access::Admin));
+        let open = of_class(Access::Open);
+        let secret = of_class(Access::Admin);
         let (readable, writable) = if spec.types.is_empty() {
             (open, open | secret)
         } else {
@@ -220,7 +221,8 @@ impl Grant {
                     })
             })
         };
-        let (own_when, other_when) = (&self.rule().when, &other.rule().when);
+        let own_when = &self.rule().when;
+        let other_when = &other.rule().when;
         let is_wider = includes(|scope| &scope.names, covers)
             && includes(meshes, covers)
             && includes(|scope| &scope.namespaces, covers)

@@ -142,7 +142,8 @@ struct ByServerName {
 impl ResolvesServerCert for ByServerName {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let name = hello.server_name().map(str::to_owned);
-        let (issued, provided) = (self.own.resolve(hello)?, self.provided.certified());
+        let issued = self.own.resolve(hello)?;
+        let provided = self.provided.certified();
         match name {
             Some(name) if is_valid_for(&provided, &name) && !is_valid_for(&issued, &name) => {
                 Some(provided)

@@ -300,15 +300,19 @@ fn csr_is_signed_with_names_chosen_by_ca() {
 #[tokio::test]
 async fn provided_certificate_is_served_only_for_names_that_own_lacks() {
     const PUBLIC: &str = "torii.example.com";
-    let (internal, company, next) = (ca("own"), ca("company"), ca("next"));
+    let internal = ca("own");
+    let company = ca("company");
+    let next = ca("next");
     let trusting = |ca: &Ca| client_config(&[ca.certificate().clone()], None, ALPN_ANY).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let (cert_file, key_file) = (dir.path().join("crt"), dir.path().join("key"));
+    let cert_file = dir.path().join("crt");
+    let key_file = dir.path().join("key");
     let issue = |ca: &Ca| {
         let names = ["*.example.com", "localhost"];
         ca.issue("api", names, YEAR, Timestamp::now()).unwrap()
     };
-    let (first, second) = (issue(&company), issue(&next));
+    let first = issue(&company);
+    let second = issue(&next);
     std::fs::write(&cert_file, first.certificate_pem).unwrap();
     std::fs::write(&key_file, first.key_pem).unwrap();
     let files = CertificateFiles::load(&cert_file, &key_file).unwrap();

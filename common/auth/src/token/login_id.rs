@@ -66,7 +66,8 @@ impl LoginId {
 
 impl fmt::Display for LoginId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (expires, random) = (self.expires.as_second(), self.random.simple());
+        let expires = self.expires.as_second();
+        let random = self.random.simple();
         write!(f, "{PREFIX}{expires}-{random}")
     }
 }

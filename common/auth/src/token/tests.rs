@@ -387,7 +387,8 @@ fn issued_tokens_match_kuma_layout() {
             expected["kid"] = json!("1");
         }
         assert_eq!(decode_segment(&issued, 0), expected);
-        let (mut issued, mut kuma_claims) = (decode_segment(&issued, 1), kuma_claims);
+        let mut issued = decode_segment(&issued, 1);
+        let mut kuma_claims = kuma_claims;
         assert_eq!(
             issued["jti"].as_str().unwrap().len(),
             kuma_claims["jti"].as_str().unwrap().len()

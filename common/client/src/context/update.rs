@@ -34,7 +34,8 @@ impl ContextFile {
     /// Adds a context and returns its name: `name`, or else `name-2`, `name-3` and so on. It replaces
     /// only a context with the same addresses, because another one's token may still be needed.
     pub fn insert_renaming(&mut self, name: &str, context: Context) -> String {
-        let (mut unique, mut number) = (name.to_owned(), 1);
+        let mut unique = name.to_owned();
+        let mut number = 1;
         let is_other = |old: &Context| !old.has_same_addresses(&context);
         while self.contexts.get(&unique).is_some_and(is_other) {
             number += 1;
@@ -204,11 +205,9 @@ mod tests {
     fn add_replaces_context_only_with_same_addresses() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("context.yaml");
-        let (old, other, renewed) = (
-            context("https://a:1", "t1"),
-            context("https://b:1", "t2"),
-            context("https://a:1", "t3"),
-        );
+        let old = context("https://a:1", "t1");
+        let other = context("https://b:1", "t2");
+        let renewed = context("https://a:1", "t3");
         assert!(ContextFile::add(&path, "global", &old).unwrap());
         assert!(!ContextFile::add(&path, "global", &other).unwrap());
         assert_eq!(ContextFile::load(&path).unwrap().contexts["global"], old);

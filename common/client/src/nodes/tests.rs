@@ -79,7 +79,8 @@ async fn send(client: &RestClient, method: Method) -> Result<String, ClientError
 #[tokio::test]
 async fn every_method_leaves_node_that_hangs_on_pooled_connection() {
     let check = async |method: Method| {
-        let (first, second) = (stub("first").await, stub("second").await);
+        let first = stub("first").await;
+        let second = stub("second").await;
         let relay = Freezable::start(&first.url()).await;
         let client = client(&[relay.url.clone(), second.url()]);
         assert_eq!(send(&client, method.clone()).await.unwrap(), "first");
@@ -210,7 +211,8 @@ async fn download_restarts_on_other_node_after_hang() {
 async fn watch_resumes_on_other_node_after_hang() {
     let hung = unfinished_response("{\"revision\":8,\"epoch\":1,\"changes\":[]}\n").await;
     let other = stub("{\"revision\":9,\"epoch\":1,\"resync\":true,\"changes\":[]}\n").await;
-    let (client, kinds) = (client(&[hung, other.url()]), [mesh()]);
+    let client = client(&[hung, other.url()]);
+    let kinds = [mesh()];
     let watched = client.watch(&kinds, 7, |_, _| Ok::<_, ClientError>(()));
     timeout(DEADLINE, watched).await.unwrap().unwrap();
     assert_eq!(other.requests()[0].path, "/torii/watch?after=8&kind=Mesh");
@@ -219,7 +221,8 @@ async fn watch_resumes_on_other_node_after_hang() {
 #[tokio::test]
 async fn node_that_answered_is_tried_first_by_later_clients() {
     let replies = [StubReply::Disconnect, StubReply::respond(200, "first")];
-    let (first, second) = (StubServer::http(&replies).await, stub("second").await);
+    let first = StubServer::http(&replies).await;
+    let second = stub("second").await;
     let urls = [first.url(), second.url()];
     let dir = tempfile::tempdir().unwrap();
     let cache = dir.path().join("missing");

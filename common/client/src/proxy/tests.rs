@@ -36,7 +36,8 @@ async fn start_proxy(server: SocketAddr) -> (SocketAddr, mpsc::UnboundedReceiver
     let (sender, heads) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (mut stream, mut head) = (BufReader::new(stream), String::new());
+            let mut stream = BufReader::new(stream);
+            let mut head = String::new();
             while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
             let is_authorized = head.contains("Basic am86aHVAc2g=");
             sender.send(head).unwrap();

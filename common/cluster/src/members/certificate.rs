@@ -260,10 +260,8 @@ mod tests {
     use crate::node_dir::ClusterMember;
 
     fn member(node_dir: &NodeDir, store: &Store) -> (Members, ReloadableCert) {
-        let (presented, trust) = (
-            node_dir.certificate().unwrap(),
-            CurrentTrust::new(node_dir.trust_store().unwrap()),
-        );
+        let presented = node_dir.certificate().unwrap();
+        let trust = CurrentTrust::new(node_dir.trust_store().unwrap());
         let dialer = Dialer::new(&trust.trust_store, &presented).unwrap();
         let keys = TokenKeys::new(store);
         let store = store.clone();

@@ -58,7 +58,8 @@ pub(super) fn same_name_at_other_address<'a>(
     nodes: &'a [Node],
     member: &Member,
 ) -> impl Iterator<Item = &'a Node> {
-    let (name, address) = (member.name.clone(), member.address.clone());
+    let name = member.name.clone();
+    let address = member.address.clone();
     nodes
         .iter()
         .filter(move |node| node.name == name && node.address != address)
@@ -344,7 +345,8 @@ mod tests {
     #[test]
     fn join_token_is_denied_for_running_member_or_used_address() {
         let nodes = three_voters().nodes;
-        let (all, two) = ([1, 2, 3].into(), [1, 2].into());
+        let all = [1, 2, 3].into();
+        let two = [1, 2].into();
         assert!(check_can_join(&nodes, &all, &member(4, "d")).is_ok());
         assert!(check_can_join(&nodes, &all, &member(4, "c")).is_err());
         assert!(check_can_join(&nodes, &two, &member(4, "c")).is_ok());

@@ -33,7 +33,8 @@ impl Members {
         if node.id == self.membership().local_id {
             return Ok((name, ClusterVersion::supported().number()));
         }
-        let (member, rpc) = (to_member(node), MemberRequest::Version);
+        let member = to_member(node);
+        let rpc = MemberRequest::Version;
         let reason = match self.send(&member, &rpc, CHANGE_TIMEOUT / 2).await {
             Ok(MemberResponse::Version(supported)) => return Ok((name, supported)),
             Ok(_) => "unexpected response".to_owned(),

@@ -144,7 +144,8 @@ async fn process(
     let parsed = shares::on_behalf_of(user, parsing).await;
     let document = parsed
         .map_err(|error| invalid(StatusCode::SERVICE_UNAVAILABLE, 0, error.to_string()))??;
-    let (key, is_new) = (&document.resource.key, address.name.is_empty());
+    let key = &document.resource.key;
+    let is_new = address.name.is_empty();
     let name_line = document.location_of("name").line;
     if !is_new && *key != ResourceKey::new(address.kind.name, &address.mesh, &address.name) {
         let reason = "the type, mesh and name cannot change; create a new resource instead";

@@ -19,10 +19,8 @@ const ENDPOINT_STATS: [(&str, &str); 4] = [
 
 /// Renders the endpoints and the statistics of the proxy `id`, or why they are unavailable.
 pub(super) async fn cards(request: &PageRequest, zone: &str, id: &str) -> Markup {
-    let (clusters, stats) = (
-        read(request, zone, id, "clusters"),
-        read(request, zone, id, "stats"),
-    );
+    let clusters = read(request, zone, id, "clusters");
+    let stats = read(request, zone, id, "stats");
     match futures::future::try_join(clusters, stats).await {
         Ok((clusters, stats)) => {
             html! { (endpoints(request, &clusters)) (statistics(request, &stats)) }

@@ -105,7 +105,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .retain(|zone| gateway.zones.contains_key(zone.name.as_str()));
     let by_zone = read(&[("byZone", "true")]).await?;
     let marks = super::history::marks(&request, status.revision).await;
-    let (mut keys, mut names) = (Vec::new(), BTreeSet::new());
+    let mut keys = Vec::new();
+    let mut names = BTreeSet::new();
     for zone_routes in results.iter().flatten() {
         for route in &zone_routes.list.routes {
             keys.push(routes::resource_key(route));
@@ -225,10 +226,8 @@ async fn read_routes(
         encode_segment(mesh),
         encode_segment(name)
     );
-    let (offset, size) = (
-        request.number("routes").to_string(),
-        ROUTES_PER_PAGE.to_string(),
-    );
+    let offset = request.number("routes").to_string();
+    let size = ROUTES_PER_PAGE.to_string();
     let search = request.parameter("q");
     let query = [
         ("zone", zone),

@@ -152,7 +152,8 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
 /// Lists the changed resources that the user can read. Only an administrator can read the audit log,
 /// which has the authors and times.
 async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Markup, ConsoleError> {
-    let (mut found, mut older) = (Vec::new(), through);
+    let mut found = Vec::new();
+    let mut older = through;
     while older > through.saturating_sub(MAX_REVISIONS_READ) && found.len() < PAGE_SIZE {
         let path = format!("/torii/changes/{older}");
         let changes = match request.rest.get::<AppliedBatch>(&path).await {

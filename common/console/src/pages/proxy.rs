@@ -57,10 +57,8 @@ fn views(zone: &str, id: &str, current: ProxyView) -> Markup {
 
 pub(super) async fn page(request: PageRequest) -> PageResult {
     let status = request.rest.status().await?;
-    let (zone, id) = (
-        zone::find(&status, &request.parameter("zone"))?,
-        request.parameter("id"),
-    );
+    let zone = zone::find(&status, &request.parameter("zone"))?;
+    let id = request.parameter("id");
     let proxy = zone.proxies.iter().find(|proxy| proxy.id == id);
     let proxy = proxy.ok_or_else(|| {
         ConsoleError::not_found(format!("proxy {id} not found in zone {}", zone.name))

@@ -77,11 +77,9 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         format!("/{}", kind.plural)
     };
     let (key, value) = filter.split_once('=').unwrap_or_default();
-    let (size, offset, key) = (
-        PAGE_SIZE.to_string(),
-        request.number("offset").to_string(),
-        format!("filter[labels.{key}]"),
-    );
+    let size = PAGE_SIZE.to_string();
+    let offset = request.number("offset").to_string();
+    let key = format!("filter[labels.{key}]");
     let query = [
         ("consistency", "stale"),
         ("size", &size),

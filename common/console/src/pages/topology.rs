@@ -47,7 +47,8 @@ struct Ingress<'a> {
 
 impl<'a> Ingress<'a> {
     fn from_document(document: &'a Value) -> Self {
-        let (labels, networking) = (&document["labels"], &document["networking"]);
+        let labels = &document["labels"];
+        let networking = &document["networking"];
         let advertised = networking["advertisedAddress"].as_str();
         Self {
             name: document["name"].as_str().unwrap_or_default(),
@@ -159,7 +160,8 @@ fn ingress_link(ingress: &Ingress<'_>, (x, bottom): (f64, f64), acceptor_x: Opti
     let (path, label_x, label_y) = match acceptor_x {
         Some(acceptor) => {
             // Next to the acceptor's own line.
-            let (end, low) = (acceptor + 80.0_f64.copysign(x - acceptor), bottom + 40.0);
+            let end = acceptor + 80.0_f64.copysign(x - acceptor);
+            let low = bottom + 40.0;
             let path = format!("M{x} {top}C{x} {low} {end} {low} {end} {top}");
             (path, f64::midpoint(x, end), bottom + 46.0)
         }

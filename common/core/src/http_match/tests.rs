@@ -62,7 +62,8 @@ fn regex_under_unconditional_prefix_is_shadowed() {
 fn equal_match_is_shadowed_but_broader_match_is_not() {
     let exact = || path(EXACT, "/a");
     assert_eq!(shadowed(&[exact(), exact()]), [(1, 0)]);
-    let (present, equal) = (header(exact(), 3, ""), header(exact(), 0, "1"));
+    let present = header(exact(), 3, "");
+    let equal = header(exact(), 0, "1");
     assert_eq!(shadowed(&[present.clone(), equal.clone()]), [(1, 0)]);
     assert_eq!(shadowed(&[equal, present]), []);
     assert_eq!(shadowed(&[exact(), header(exact(), 0, "1")]), []);

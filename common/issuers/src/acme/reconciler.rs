@@ -287,7 +287,8 @@ mod tests {
         let Op::Put { labels, spec, .. } = change.op.clone() else {
             panic!("{:?} is deleted", change.key);
         };
-        let (created, modified) = (Stamp::default(), Stamp::default());
+        let created = Stamp::default();
+        let modified = Stamp::default();
         Resource {
             key: change.key.clone(),
             labels,

@@ -254,10 +254,8 @@ mod tests {
 
     #[test]
     fn chain_must_match_order() {
-        let (key, names) = (
-            KeyPair::generate().unwrap(),
-            ["a.test".to_owned(), "b.test".to_owned()],
-        );
+        let key = KeyPair::generate().unwrap();
+        let names = ["a.test".to_owned(), "b.test".to_owned()];
         let chain = |key: &KeyPair, names: &[String]| {
             CertificateParams::new(names)
                 .unwrap()

@@ -246,7 +246,8 @@ impl Worker {
             if let Some((suggested, delay)) = Box::pin(suggestion).await {
                 (window, recheck) = (Some(suggested), delay);
             }
-            let (time, now) = (current.renewal_time(window.as_ref()), clock::now());
+            let time = current.renewal_time(window.as_ref());
+            let now = clock::now();
             if time <= now {
                 return Ok(());
             }

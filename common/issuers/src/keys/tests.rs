@@ -33,7 +33,8 @@ impl Issuer {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let documents = Arc::new(Mutex::new(BTreeMap::<&str, String>::new()));
         let requests = Arc::new(AtomicUsize::new(0));
-        let (served, count) = (documents.clone(), requests.clone());
+        let served = documents.clone();
+        let count = requests.clone();
         let router = Router::new().fallback(move |uri: Uri| {
             count.fetch_add(1, Ordering::SeqCst);
             let document = served.lock().unwrap().get(uri.path()).cloned();
@@ -137,7 +138,8 @@ impl Zone {
 
     async fn apply(&self, policy: &Resource) {
         let write = self.0.update("test", |view| {
-            let (key, spec) = (policy.key.clone(), policy.spec.clone());
+            let key = policy.key.clone();
+            let spec = policy.spec.clone();
             (
                 Vec::from_iter(put(view, &self.0.mode, key, &policy.labels, spec)),
                 (),
@@ -248,7 +250,8 @@ async fn login_backend_gets_requests_whatever_hosts_it_publishes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_follow_issuer_and_outlast_its_failures() {
-    let (issuer, dir) = (Issuer::start().await, tempfile::tempdir().unwrap());
+    let issuer = Issuer::start().await;
+    let dir = tempfile::tempdir().unwrap();
     let zone = Zone::open(&dir).await;
     let fetcher = zone.start_fetcher();
     let slow = policy("slow.shop", &format!("{}/slow", issuer.url), &[]);
@@ -303,7 +306,8 @@ async fn keys_follow_issuer_and_outlast_its_failures() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tenant_policy_reaches_no_private_issuer() {
-    let (issuer, dir) = (Issuer::start().await, tempfile::tempdir().unwrap());
+    let issuer = Issuer::start().await;
+    let dir = tempfile::tempdir().unwrap();
     let zone = Zone::open(&dir).await;
     let _fetcher = zone.start_fetcher();
     let api = policy("api.shop", &issuer.url, &[(TENANT, "true")]);

@@ -292,7 +292,8 @@ fn transport_error_hides_library_details() {
 
 #[tokio::test]
 async fn timers_stay_bounded_while_one_ack_is_withheld() {
-    let (mut sender, mut timers) = (sender(false, false), Timers::default());
+    let mut sender = sender(false, false);
+    let mut timers = Timers::default();
     let subscriptions = ["Mesh"]
         .into_iter()
         .chain(["Secret"; 4 * sender::MAX_TYPES]);

@@ -169,7 +169,8 @@ fn signing_key(key: &Value, is_secret: bool) -> Option<Value> {
             )
         }
         ("EC", Some(curve)) => {
-            let (x, y) = (bytes("x")?, bytes("y")?);
+            let x = bytes("x")?;
+            let y = bytes("y")?;
             let point = (x.len() == y.len()).then(|| [vec![4], x, y].concat())?;
             let algorithms: &[&str] = match curve {
                 "P-256" => p256::PublicKey::from_sec1_bytes(&point)

@@ -66,7 +66,8 @@ pub fn from_text(
     file: &str,
     options: &ReadOptions<'_>,
 ) -> Result<Vec<Document>, FormatError> {
-    let (mut documents, mut invalid) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut invalid = Vec::new();
     for entry in parse_documents(text, file, options)? {
         match entry {
             ParsedDocument::Resource(document) => documents.push(document),

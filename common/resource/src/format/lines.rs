@@ -41,7 +41,9 @@ impl DocumentNode {
 
     /// Returns `None` if not even the first path segment exists.
     fn find_line(&self, field: &str) -> Option<u32> {
-        let (mut node, mut rest, mut line) = (self, field, None);
+        let mut node = self;
+        let mut rest = field;
+        let mut line = None;
         while !rest.is_empty() {
             let step = match node {
                 Self::Map(entries) => entries.iter().take(MAX_KEYS).find_map(|(key, value)| {

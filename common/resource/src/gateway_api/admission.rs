@@ -28,7 +28,8 @@ pub(crate) fn admit(
     existing: Option<&Resource>,
     mode: &Mode,
 ) -> Result<Admitted, Violations> {
-    let (kind, key) = (parsed.kind, &parsed.key);
+    let kind = parsed.kind;
+    let key = &parsed.key;
     let mut own_labels = parsed.labels.clone();
     let mut violations =
         check_root(|checker| set_identity(&kind.descriptor, &key.name, &mut own_labels, checker));

@@ -89,10 +89,8 @@ pub fn grpc(index: usize, spec: &api::GrpcMatch) -> Result<ResolvedMatch, String
             let part = |pattern: Option<&str>, field| {
                 regex(pattern.unwrap_or(ANY_SEGMENT).to_owned(), field)
             };
-            let (service, method) = (
-                part(service, "method.service")?,
-                part(method, "method.method")?,
-            );
+            let service = part(service, "method.service")?;
+            let method = part(method, "method.method")?;
             let [service, method] = [&service, &method].map(|pattern| without_anchors(pattern));
             PathMatch::Regex(regex(format!("/(?:{service})/(?:{method})"), "method")?)
         }

@@ -237,7 +237,8 @@ impl MeshBackend {
         };
         Some(match kind {
             "MeshService" if port.is_some() && !name.name.contains('_') => {
-                let (kind, namespace) = (TargetKind::MeshService, name.namespace.clone());
+                let kind = TargetKind::MeshService;
+                let namespace = name.namespace.clone();
                 (
                     Self::Resource {
                         kind,

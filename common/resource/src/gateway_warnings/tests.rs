@@ -122,7 +122,8 @@ fn route_of_wildcard_listener_skipped_for_named_host_is_reported() {
 
 #[test]
 fn cross_mesh_listener_whose_tags_match_another_port_is_reported() {
-    let (first, second) = ("gw conf.listeners[0].tags", "gw conf.listeners[1].tags");
+    let first = "gw conf.listeners[0].tags";
+    let second = "gw conf.listeners[1].tags";
     for (tags, port, other_tags, expected) in [
         ("", 82, "", &[first, second][..]),
         ("", 82, "a: b", &[first]),

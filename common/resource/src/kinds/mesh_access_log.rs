@@ -220,7 +220,8 @@ impl JsonKind for MeshAccessLog {
 }
 
 fn check_targets(spec: &AccessLogSpec, checker: &mut FieldChecker<'_>) {
-    let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+    let has_from = !spec.from.is_empty();
+    let has_rules = !spec.rules.is_empty();
     let rules = TargetRules::LISTENERS.inbound(has_from || has_rules);
     let top = checker.top_level(spec.target_ref.as_ref(), rules);
     checker.directions(has_rules, has_from || !spec.to.is_empty());

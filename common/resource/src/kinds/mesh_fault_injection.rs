@@ -91,7 +91,8 @@ impl BandwidthFault {
 fn check_conf(conf: &FaultConf, checker: &mut FieldChecker<'_>) {
     let mut checker = checker.at("http");
     for (index, faults) in conf.http.iter().flatten().enumerate() {
-        let (abort, delay) = (faults.abort.as_ref(), faults.delay.as_ref());
+        let abort = faults.abort.as_ref();
+        let delay = faults.delay.as_ref();
         let bandwidth = faults.response_bandwidth.as_ref();
         // Kuma accepts 100 to 199, which Envoy rejects.
         let status = abort.map(|abort| abort.http_status);
@@ -135,7 +136,8 @@ impl JsonKind for MeshFaultInjection {
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             let top = spec.target_ref.as_ref();
-            let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+            let has_from = !spec.from.is_empty();
+            let has_rules = !spec.rules.is_empty();
             checker.top_level(top, TargetRules::LISTENERS.inbound(has_from || has_rules));
             checker.rules_exclude_from(has_rules, has_from);
             checker.rules(&spec.rules, |rule, checker| {

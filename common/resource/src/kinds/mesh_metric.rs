@@ -224,7 +224,8 @@ impl JsonKind for MeshMetric {
     fn validate(spec: &MetricSpec, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             checker.top_level(spec.target_ref.as_ref(), TargetRules::LISTENERS);
-            let (conf, mut checker) = (&spec.default, checker.at("default"));
+            let conf = &spec.default;
+            let mut checker = checker.at("default");
             let profiles = &conf.sidecar.profiles;
             for (field, selectors) in [
                 ("sidecar.profiles.exclude", &profiles.exclude),

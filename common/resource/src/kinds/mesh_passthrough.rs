@@ -117,7 +117,8 @@ impl PassthroughMatch {
     }
 
     fn check(&self, checker: &mut FieldChecker<'_>) {
-        let (value, protocol) = (self.value.as_str(), self.protocol);
+        let value = self.value.as_str();
+        let protocol = self.protocol;
         if protocol == PassthroughProtocol::Mysql && self.port.is_none() {
             checker.reject("port", "port must be defined for Mysql protocol");
         }
@@ -178,7 +179,8 @@ impl MeshPassthroughSpec {
 
 impl PassthroughConf {
     fn check(&self, checker: &mut FieldChecker<'_>) {
-        let (mut protocols, mut values) = (BTreeMap::new(), BTreeSet::new());
+        let mut protocols = BTreeMap::new();
+        let mut values = BTreeSet::new();
         checker.each("appendMatch", &self.append_match, |entry, checker| {
             entry.check(checker);
             let Some(port) = entry.port else {

@@ -203,7 +203,8 @@ impl JsonKind for MeshRateLimit {
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             let top = spec.target_ref.as_ref();
-            let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+            let has_from = !spec.from.is_empty();
+            let has_rules = !spec.rules.is_empty();
             checker.rules_exclude_to_and_from(has_rules, has_from || !spec.to.is_empty());
             let rules = TargetRules::LISTENERS_OR_ROUTES.inbound(has_from || has_rules);
             checker.top_level(top, rules);

@@ -107,7 +107,8 @@ impl MeshTlsSpec {
     /// Validates the spec. Zones do so too, because a Kuma control plane may have accepted it.
     pub fn violations(&self) -> Violations {
         check_spec(|checker| {
-            let (has_from, has_rules) = (!self.from.is_empty(), !self.rules.is_empty());
+            let has_from = !self.from.is_empty();
+            let has_rules = !self.rules.is_empty();
             let rules = TargetRules::DATAPLANES.inbound(has_from || has_rules);
             let top = checker.top_level(self.target_ref.as_ref(), rules);
             checker.rules_exclude_from(has_rules, has_from);

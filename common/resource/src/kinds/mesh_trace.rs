@@ -194,7 +194,8 @@ impl JsonKind for MeshTrace {
     fn validate(spec: &TraceSpec, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             checker.top_level(spec.target_ref.as_ref(), TargetRules::PROXIES);
-            let (conf, mut checker) = (&spec.default, checker.at("default"));
+            let conf = &spec.default;
+            let mut checker = checker.at("default");
             match conf.backends.as_deref() {
                 None => checker.reject("backends", MUST_BE_DEFINED),
                 Some([_, _, ..]) => {

@@ -32,7 +32,8 @@ impl Kind for ZoneEgress {
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         let networking = spec.networking.clone().unwrap_or_default();
         check_at("networking", |checker| {
-            let (address, port) = (&networking.address, networking.port);
+            let address = &networking.address;
+            let port = networking.port;
             checker.admin_port(networking.admin.as_ref(), address, port);
             checker.optional_address("address", address);
             checker.port("port", port);

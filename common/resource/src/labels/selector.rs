@@ -85,7 +85,8 @@ impl fmt::Display for LabelSelector {
         let labels = self.match_labels.iter();
         let labels = labels.map(|(key, value)| format!("{key}={value}"));
         let expressions = self.match_expressions.iter().map(|requirement| {
-            let (key, values) = (&requirement.key, requirement.values.join(","));
+            let key = &requirement.key;
+            let values = requirement.values.join(",");
             match requirement.operator.as_str() {
                 "Exists" => key.clone(),
                 "DoesNotExist" => format!("!{key}"),

@@ -28,7 +28,8 @@ fn item(target: &str) -> String {
 
 #[test]
 fn role_follows_namespace_and_spec() {
-    let (service, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
+    let service = item("kind: MeshService, name: b");
+    let mesh = item("kind: Mesh");
     let foreign = item("kind: MeshService, name: b, namespace: c");
     let by_tag = |tag| {
         format!(
@@ -75,7 +76,8 @@ fn role_follows_namespace_and_spec() {
 
 #[test]
 fn object_without_role_is_rejected_in_application_namespace() {
-    let (service, mesh) = (item("kind: MeshService, name: b"), item("kind: Mesh"));
+    let service = item("kind: MeshService, name: b");
+    let mesh = item("kind: Mesh");
     for (kind, spec, reason) in [
         (
             "MeshTimeout",
@@ -137,7 +139,8 @@ fn kind_without_to_is_never_producer() {
         .iter()
         .filter(|kind| kind.is_target_ref_policy())
     {
-        let (name, spec) = (kind.descriptor.name, format!(r#"{{"to":{OWN_ITEMS}}}"#));
+        let name = kind.descriptor.name;
+        let spec = format!(r#"{{"to":{OWN_ITEMS}}}"#);
         if acts_as_producer(kind, &spec) == [true; 2] {
             continue;
         }

@@ -270,7 +270,8 @@ fn inbound_policies_sort_by_first_source_then_newest_then_name() {
         };
         policy::<RateLimit>(name, revision, spec)
     };
-    let (any, web) = ([service(ANY)], [service("web")]);
+    let any = [service(ANY)];
+    let web = [service("web")];
     let exact_second = [service(ANY), selector(&[(SERVICE, "web"), ("v", "1")])];
     let two_tags = [selector(&[(SERVICE, ANY), ("v", ANY)])];
     let policies = [
@@ -348,11 +349,10 @@ fn select_by_sorting<'a>(
     let mut matching: Vec<_> = policies
         .iter()
         .filter_map(|policy| {
-            let (from, to) = (
-                rank(&policy.spec.sources, source)?,
-                rank(&policy.spec.destinations, backend)?,
-            );
-            let (all, exact) = (from.tags + to.tags, from.exact + to.exact);
+            let from = rank(&policy.spec.sources, source)?;
+            let to = rank(&policy.spec.destinations, backend)?;
+            let all = from.tags + to.tags;
+            let exact = from.exact + to.exact;
             Some((all, exact, policy.created.revision, policy))
         })
         .collect();

@@ -18,7 +18,8 @@ pub fn for_editors() -> Value {
         all.filter(|kind| kind.descriptor.access != Access::Internal)
     };
     let mut definitions = Map::new();
-    let (mut documents, mut objects) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut objects = Vec::new();
     for kind in kinds() {
         let name = kind.descriptor.name;
         // Both formats of a kind refer to one copy of its spec.

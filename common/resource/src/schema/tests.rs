@@ -76,7 +76,8 @@ fn structural_schemas_have_one_type_per_field_and_prune_nothing() {
 
 #[test]
 fn every_kind_and_field_has_description() {
-    let (mut count, mut undescribed) = (0, Vec::new());
+    let mut count = 0;
+    let mut undescribed = Vec::new();
     for kind in KINDS {
         let name = kind.descriptor.name;
         if !spec(kind, SchemaDialect::JsonSchema)["description"].is_string() {

@@ -91,10 +91,8 @@ impl RoutePolicies {
     }
 
     pub(super) fn remove(&mut self, policy: &Arc<TargetRefPolicy>) {
-        let (by_name, name) = (
-            Arc::make_mut(&mut self.by_name),
-            policy.target.object_name(),
-        );
+        let by_name = Arc::make_mut(&mut self.by_name);
+        let name = policy.target.object_name();
         if let Some(policies) = by_name.get_mut(&name) {
             policies.remove(policy);
             if policies.is_empty() {

@@ -184,7 +184,8 @@ impl MatchedPolicies {
         destination: Destination<'_>,
         routes: &[Arc<TargetRefPolicy>],
     ) -> Vec<Layer<'_>> {
-        let (mut layers, mut for_route) = (Vec::new(), Vec::new());
+        let mut layers = Vec::new();
+        let mut for_route = Vec::new();
         for policy in self.named(kind) {
             let is_route = |kind| kind == TargetKind::MeshHTTPRoute;
             let items = Layer::all(policy, &policy.to);
@@ -270,7 +271,8 @@ fn names_service(layer: &Layer<'_>) -> bool {
 
 fn sort_by_specificity(layers: &mut [Layer<'_>]) {
     layers.sort_by_key(|layer| {
-        let (policy, target) = (layer.policy, &layer.item.target_ref);
+        let policy = layer.policy;
+        let target = &layer.item.target_ref;
         let is_port = matches!(target.kind, TargetKind::MeshService | TargetKind::Service)
             && !target.section_name.is_empty();
         let item = (target.kind, is_port);

@@ -121,7 +121,9 @@ impl TargetRefPolicy {
     /// selects nothing by itself; see [`PolicyTable::selects`](super::PolicyTable::selects).
     /// One for a [single listener](Self::listener_name) selects the whole Gateway.
     pub fn selects(&self, attachment: &Attachment<'_>) -> bool {
-        let (target, proxy, tags) = (&self.target, &attachment.proxy, attachment.tags);
+        let target = &self.target;
+        let proxy = &attachment.proxy;
+        let tags = attachment.tags;
         let has_tags = || match_rank(&target.tags, tags).is_some();
         let is_selected = match (target.kind, proxy.role) {
             (TargetKind::Mesh | TargetKind::MeshSubset, ProxyRole::Sidecar) => {
@@ -155,7 +157,8 @@ impl TargetRefPolicy {
     }
 
     fn selects_dataplane(&self, attachment: &Attachment<'_>) -> bool {
-        let (target, proxy) = (&self.target, &attachment.proxy);
+        let target = &self.target;
+        let proxy = &attachment.proxy;
         let section = &*target.section_name;
         let is_any =
             target.name.is_empty() && target.namespace.is_empty() && target.labels.is_empty();

@@ -32,7 +32,8 @@ impl PolicyTable {
         }
         let names = |policy: &TargetRefPolicy| (policy.identity.name.clone(), key.name.clone());
         let is_http_route = key.kind.as_str() == "MeshHTTPRoute";
-        let (old, new) = (self.by_key.remove(key), new.map(Arc::new));
+        let old = self.by_key.remove(key);
+        let new = new.map(Arc::new);
         if let Some(old) = &old {
             if old.target.kind.is_api_route() {
                 self.for_routes.remove(old);

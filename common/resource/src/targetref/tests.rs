@@ -240,7 +240,9 @@ fn producer_applies_elsewhere_only_to_services_of_its_namespace() {
             .to_layers("MeshTimeout", destination, &[])
             .is_empty()
     };
-    let (local, foreign, remote) = (("shop", "east"), ("bank", "east"), ("shop", "west"));
+    let local = ("shop", "east");
+    let foreign = ("bank", "east");
+    let remote = ("shop", "west");
     for (producer, service, expected) in [
         (foreign, "db_bank_svc_80", true),
         (remote, "db_shop_svc_80", true),
@@ -254,7 +256,8 @@ fn producer_applies_elsewhere_only_to_services_of_its_namespace() {
         let actual = applies(producer, service, Destination::Tagged { service, zone });
         assert_eq!(actual, expected, "{producer:?} {service}");
     }
-    let (bank, west) = (("k8s.kuma.io/namespace", "bank"), ("kuma.io/zone", "west"));
+    let bank = ("k8s.kuma.io/namespace", "bank");
+    let west = ("kuma.io/zone", "west");
     for (producer, name, labels, expected) in [
         (foreign, "db", &[bank][..], true),
         (foreign, "db_bank_svc_80", &[bank], true),
@@ -289,7 +292,8 @@ fn producer_applies_elsewhere_only_to_routes_of_its_namespace() {
         let routes = table(&[route]);
         let routes = routes.effective().of_kind::<MeshHTTPRoute>();
         let matched = with_producer(namespace, "east", "kind: MeshHTTPRoute, name: r");
-        let (service, zone) = ("db", "east");
+        let service = "db";
+        let zone = "east";
         let layers =
             matched.to_layers("MeshTimeout", Destination::Tagged { service, zone }, routes);
         assert_eq!(!layers.is_empty(), expected, "{namespace} {route_labels}");

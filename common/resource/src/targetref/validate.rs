@@ -324,7 +324,8 @@ fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldCheck
         TargetKind::MeshGateway | TargetKind::MeshServiceSubset => &["name", "tags"],
     };
     let proxy_types = target.proxy_types.as_deref();
-    let (has_name, has_labels) = (!target.name.is_empty(), !target.labels.is_empty());
+    let has_name = !target.name.is_empty();
+    let has_labels = !target.labels.is_empty();
     let present = [
         ("name", has_name),
         ("mesh", !target.mesh.is_empty()),
@@ -389,7 +390,8 @@ fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldCheck
 }
 
 fn check_object_name(target: &TargetRef, checker: &mut FieldChecker<'_>) {
-    let (kind, section) = (target.kind, &target.section_name);
+    let kind = target.kind;
+    let section = &target.section_name;
     let reason = format_args!("must be the metadata.name of a {kind}, without its namespace");
     checker.reject_if(!name::is_subdomain(&target.name), "name", reason);
     let is_port = section.is_empty() || section.parse::<u16>().is_ok();

@@ -56,7 +56,8 @@ fn spec_sections() -> BTreeMap<String, Vec<String>> {
 /// the same document, even if an item such as `P2` separates them.
 fn citations(text: &str) -> Vec<(usize, String, String)> {
     let mut found = Vec::new();
-    let (mut document, mut previous) = (String::new(), "");
+    let mut document = String::new();
+    let mut previous = "";
     for (number, line) in text.lines().enumerate() {
         let line = line.trim_start().trim_start_matches(['/', '!', '#', '*']);
         for word in line.split_whitespace() {
@@ -93,7 +94,8 @@ fn is_external(document: &str) -> bool {
 
 #[test]
 fn cited_sections_exist() {
-    let (root, spec) = (repository_root(), spec_sections());
+    let root = repository_root();
+    let spec = spec_sections();
     let mut missing = Vec::new();
     let mut count = 0;
     for (path, text) in read_files(&root, &[".rs", ".md", ".proto", ".toml", ".sh"]) {

@@ -108,7 +108,8 @@ fn settings_in_annotations_become_labels() {
 
 #[test]
 fn objects_from_api_server_are_stored_as_they_are() {
-    let (name, namespace) = ("n".repeat(253), "s".repeat(63));
+    let name = "n".repeat(253);
+    let namespace = "s".repeat(63);
     let rule = json!({
         "filters": [{"type": "ExternalAuth", "externalAuth": {}}],
         "matches": [{"method": "QUERY", "headers": [{"name": "a", "value": "<masked>"}]}],

@@ -11,7 +11,8 @@ const REJECTED: [(&str, &str); 0] = [];
 #[ignore = "needs Kuma recordings"]
 fn golden_inputs_are_valid_and_admitted() {
     let dir = torii_testing::shared();
-    let (mut count, mut rejected) = (0, Vec::new());
+    let mut count = 0;
+    let mut rejected = Vec::new();
     for kind in std::fs::read_dir(dir.join("golden/gateway")).unwrap() {
         let mut cases: Vec<_> = std::fs::read_dir(kind.unwrap().path())
             .unwrap()

@@ -245,7 +245,8 @@ fn classify(text: &str, mode: ParseMode) -> (Vec<String>, Vec<String>) {
         mode,
         ..ReadOptions::default()
     };
-    let (mut keys, mut others) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut others = Vec::new();
     for entry in parse_documents(text, "edge.yaml", &options).unwrap() {
         match entry {
             ParsedDocument::Resource(document) => keys.push(document.resource.key.to_string()),

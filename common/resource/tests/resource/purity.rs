@@ -69,7 +69,8 @@ fn workspace_dependencies(name: &str) -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let workspace =
         std::fs::read_to_string(root.join("Cargo.toml")).expect("the manifest should be readable");
-    let (mut found, mut pending) = (BTreeSet::new(), vec![name.to_owned()]);
+    let mut found = BTreeSet::new();
+    let mut pending = vec![name.to_owned()];
     while let Some(name) = pending.pop() {
         let (dir, _) = workspace
             .split_once(&format!("\n{name} = {{ path = \""))

@@ -234,7 +234,8 @@ fn kubernetes_format_matches_recording() {
 #[ignore = "needs Kuma recordings"]
 fn kds_encoding_matches_recordings_byte_for_byte() {
     let dir = torii_testing::shared();
-    let (mut count, mut kinds) = (0, BTreeSet::new());
+    let mut count = 0;
+    let mut kinds = BTreeSet::new();
     for name in [
         "kds/first-join.jsonl",
         "kds/all-kinds.jsonl",

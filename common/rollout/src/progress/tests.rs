@@ -63,10 +63,8 @@ fn missing_evidence_pauses_and_is_named_after_promote() {
         State::Skipped,
         State::Unsupported,
     ] {
-        let (rollout, states) = (
-            &mut started(json!({"stages": [{}]})),
-            [State::Unaffected, state],
-        );
+        let rollout = &mut started(json!({"stages": [{}]}));
+        let states = [State::Unaffected, state];
         assert_eq!(step(rollout, states).0, Phase::Paused, "{state}");
         command(rollout, Promote);
         assert_eq!(step(rollout, states).0, Phase::Completed);

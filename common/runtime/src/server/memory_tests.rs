@@ -50,7 +50,8 @@ fn idle_unauthenticated_connection_uses_bounded_memory() {
             let runtime = runtime();
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
             bound.send(listener.local_addr().unwrap()).unwrap();
-            let (stop, options) = (CancellationToken::new(), ServeOptions::new("test"));
+            let stop = CancellationToken::new();
+            let options = ServeOptions::new("test");
             let serving = serve_tls(listener, Arc::new(config), router(), stop, options);
             let mut serving = Box::pin(serving);
             let info = measure(|| {

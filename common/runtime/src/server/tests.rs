@@ -357,7 +357,8 @@ async fn client_with_large_rejected_body_receives_the_response() {
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
     let router = Router::new().fallback(|| async { StatusCode::UNAUTHORIZED });
-    let (config, options) = (Arc::new(config), ServeOptions::new("test"));
+    let config = Arc::new(config);
+    let options = ServeOptions::new("test");
     let task = tokio::spawn(serve_tls(listener, config, router, stop.clone(), options));
 
     let stream = TcpStream::connect(address).await.unwrap();

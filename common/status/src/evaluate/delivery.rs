@@ -66,7 +66,8 @@ impl Evaluation<'_> {
         zone: &ReportedZone,
         proxies: &[&ReportedProxy],
     ) -> Vec<ReportedProblem> {
-        let (evidence, scope) = (self.evidence, self.scope);
+        let evidence = self.evidence;
+        let scope = self.scope;
         let mut problems = Vec::new();
         let mut pending = Vec::new();
         for proxy in proxies {

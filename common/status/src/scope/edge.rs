@@ -34,7 +34,8 @@ impl EdgeGateways {
         }
         let namespace = SourceMeta::of(resource).name.namespace;
         let known = edge::targets(resource).into_iter().filter_map(|target| {
-            let (kind, name) = (&*target.reference.kind, &target.reference.name);
+            let kind = &*target.reference.kind;
+            let name = &target.reference.name;
             if target.is_kuma() && !target.is_forbidden {
                 let only = (kind == MESH_GATEWAY).then(|| name.clone());
                 Some((mesh_gateways(&target.key.mesh), only))

@@ -304,10 +304,8 @@ fn zone_state_decides_between_skipping_waiting_and_failing() {
         (west(), behind, false, "error: zone west: is at revision 41"),
     ];
     for (before, after, settled, expected) in rows {
-        let (before, after) = (
-            Reports::new([east(), before]),
-            Reports::new([east(), after]),
-        );
+        let before = Reports::new([east(), before]);
+        let after = Reports::new([east(), after]);
         for route in &routes() {
             let status = after.propagation(&before.write(&[(route, Changed)]));
             let lines = lines(&status);
@@ -397,7 +395,8 @@ fn revision_without_resources_needs_every_proxy_of_connected_zones() {
 
 #[test]
 fn route_that_turns_off_another_fails_unless_written_with_gateway() {
-    let ([gateway, _], [old, new, _]) = (gateways(), routes());
+    let [gateway, _] = gateways();
+    let [old, new, _] = routes();
     let after = Reports::new([east_with_problem(error(
         ProblemCode::NoMatchingListener,
         &old.key,
@@ -443,7 +442,8 @@ fn change_for_only_kuma_zones_is_done_once_they_accept_it() {
 
 #[test]
 fn difference_in_kuma_zone_fails_only_write_of_that_resource() {
-    let (differing, other) = (parse(TIMEOUT), parse(SECRET));
+    let differing = parse(TIMEOUT);
+    let other = parse(SECRET);
     let problem = ReportedProblem::warning(ProblemCode::DiffersInKumaZone, "differs");
     let reports = Reports::new([
         east_with_problem(problem.about(&differing.key)),

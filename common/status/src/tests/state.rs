@@ -115,7 +115,8 @@ fn failing_backend_fails_state_conditions_gateway_and_wait() {
 
 #[test]
 fn backend_of_route_that_gateway_does_not_accept_does_not_fail_gateway() {
-    let (gateways, [.., route]) = (gateways(), &routes());
+    let gateways = gateways();
+    let [.., route] = &routes();
     let mut reports = Reports::new([east_with_problem(error(
         ProblemCode::NoEndpoints,
         &route.key,

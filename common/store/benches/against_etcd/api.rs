@@ -123,7 +123,8 @@ impl Client {
         request: Q,
     ) -> Result<A, Status> {
         self.ready().await?;
-        let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::default());
+        let path = PathAndQuery::from_static(path);
+        let codec = ProstCodec::default();
         let response = self.0.unary(Request::new(request), path, codec).await?;
         Ok(response.into_inner())
     }
@@ -140,7 +141,8 @@ impl Client {
     }
 
     pub(crate) async fn add(&mut self, name: &str, address: &str) -> Result<UnaryResponse, Status> {
-        let (key, value) = (name.to_owned().into(), address.to_owned().into());
+        let key = name.to_owned().into();
+        let value = address.to_owned().into();
         self.call(ADD, Put { key, value }).await
     }
 
@@ -156,7 +158,8 @@ impl Client {
         // Keep the request stream open, because closing it would end the watch.
         let requests = futures::stream::iter([Watch { create }]);
         let requests = futures::StreamExt::chain(requests, futures::stream::pending());
-        let (path, codec) = (PathAndQuery::from_static(WATCH), ProstCodec::default());
+        let path = PathAndQuery::from_static(WATCH);
+        let codec = ProstCodec::default();
         let response = self.0.streaming(Request::new(requests), path, codec).await;
         let mut events: Streaming<Events> = response?.into_inner();
         match events.message().await? {

@@ -244,7 +244,8 @@ impl BenchCluster {
     }
 
     async fn agreed_leader(&self) -> Result<Option<usize>, Box<dyn Error>> {
-        let (mut leader, mut reported) = (None, Vec::new());
+        let mut leader = None;
+        let mut reported = Vec::new();
         for (node, _) in self.running().filter(|(node, _)| *node < self.voters) {
             let Ok(UnaryResponse {
                 header: Some(header),

@@ -81,7 +81,8 @@ pub(crate) async fn write(
         let mut connection = connections[client % connections.len()].clone();
         let next_key = Arc::clone(&next_key);
         tasks.spawn(async move {
-            let (mut latencies, mut failed) = (Vec::new(), 0);
+            let mut latencies = Vec::new();
+            let mut failed = 0;
             while end.is_none_or(|end| Instant::now() < end) {
                 let key = next_key.fetch_add(1, Ordering::Relaxed);
                 if key >= count {
@@ -99,7 +100,8 @@ pub(crate) async fn write(
             (latencies, failed)
         });
     }
-    let (mut latencies, mut failed) = (Vec::new(), 0);
+    let mut latencies = Vec::new();
+    let mut failed = 0;
     while let Some(client) = tasks.join_next().await {
         let client = client?;
         latencies.extend(client.0);

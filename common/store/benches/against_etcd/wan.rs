@@ -104,7 +104,8 @@ async fn compare(
 ) -> Result<f64, Box<dyn Error>> {
     let mut ratios = Vec::new();
     for _ in 0..env_number("TORII_BENCH_ROUNDS", 3)? {
-        let (torii, etcd) = (measure(torii).await?, measure(etcd).await?);
+        let torii = measure(torii).await?;
+        let etcd = measure(etcd).await?;
         println!("{title:<34} torii {torii:8.1}  etcd {etcd:8.1}");
         ratios.push(torii / etcd);
     }
@@ -114,7 +115,8 @@ async fn compare(
 /// Returns the median latency in milliseconds of consecutive linearizable reads.
 async fn read_p50(cluster: &BenchCluster, duration: Duration) -> Result<f64, Box<dyn Error>> {
     let mut client = cluster.client(cluster.leader().await?)?;
-    let (start, mut latencies) = (Instant::now(), Vec::new());
+    let start = Instant::now();
+    let mut latencies = Vec::new();
     while start.elapsed() < duration {
         let sent = Instant::now();
         let read = client.get("bench-0").await?;
@@ -131,7 +133,8 @@ async fn write_occasionally(
     duration: Duration,
 ) -> Result<u64, Box<dyn Error>> {
     let mut client = cluster.client(0)?;
-    let (start, mut written) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut written = 0;
     while start.elapsed() < duration {
         let put = client.put("occasional".into(), value(written | 1 << 60));
         written += u64::from(matches!(timeout(duration, put).await, Ok(Ok(_))));

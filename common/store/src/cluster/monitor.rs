@@ -104,7 +104,8 @@ impl PeerMonitor {
 
     /// Pings each member once per heartbeat interval, one ping at a time.
     async fn ping_peers(&self) {
-        let (mut pinged, mut pings) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut pinged = BTreeSet::new();
+        let mut pings = FuturesUnordered::new();
         let mut campaigned_against = None;
         let mut next_round = Instant::now();
         loop {

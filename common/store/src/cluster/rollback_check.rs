@@ -51,7 +51,8 @@ impl AckedState {
     /// vote permits a shorter log, because the new leader may have truncated its predecessor's
     /// entries.
     pub(crate) fn is_satisfied_by(&self, local: &NodePosition) -> bool {
-        let (current, acked) = (local.vote.leader_id, self.vote.leader_id);
+        let current = local.vote.leader_id;
+        let acked = self.vote.leader_id;
         current > acked || (current == acked && local.last >= self.last)
     }
 }

@@ -35,12 +35,11 @@ pub(crate) fn spawn_watcher(
     timing: Arc<TimingRecorder>,
     local_id: u64,
 ) -> (watch::Receiver<Membership>, watch::Receiver<StopReason>) {
-    let (raft, watch_hub, requested) = (
-        &opened.raft,
-        opened.watch_hub.clone(),
-        opened.stop_tx.subscribe(),
-    );
-    let (peer_acks, peers) = (Arc::clone(&opened.peer_acks), Arc::clone(&opened.peers));
+    let raft = &opened.raft;
+    let watch_hub = opened.watch_hub.clone();
+    let requested = opened.stop_tx.subscribe();
+    let peer_acks = Arc::clone(&opened.peer_acks);
+    let peers = Arc::clone(&opened.peers);
     let mut lost_leader = opened.lost_leader.subscribe();
     let mut server = raft.server_metrics();
     let raft_metrics = raft.metrics();

@@ -262,7 +262,8 @@ impl StoreKeys {
             ciphertext.extend_from_slice(&key.id.to_le_bytes());
             ciphertext.extend_from_slice(&nonce);
             ciphertext.extend_from_slice(contents);
-            let (nonce, encrypted) = (XNonce::from(nonce), &mut ciphertext[8 + NONCE_BYTES..]);
+            let nonce = XNonce::from(nonce);
+            let encrypted = &mut ciphertext[8 + NONCE_BYTES..];
             let tag = key
                 .cipher
                 .encrypt_in_place_detached(&nonce, context, encrypted);
@@ -341,7 +342,8 @@ mod tests {
         use std::os::unix::fs::PermissionsExt as _;
 
         let dir = tempfile::tempdir().unwrap();
-        let (path, preexisting) = (dir.path().join("a.key"), dir.path().join("a.new"));
+        let path = dir.path().join("a.key");
+        let preexisting = dir.path().join("a.new");
         std::fs::write(&preexisting, "").unwrap();
         std::fs::set_permissions(&preexisting, std::fs::Permissions::from_mode(0o666)).unwrap();
         StoreKeys::generate().save(&path).unwrap();

@@ -57,7 +57,8 @@ pub enum DiskState {
 
 impl DiskState {
     fn new(free_bytes: u64, reserved_bytes: u64, write_seconds: u64) -> Self {
-        let (free_mib, reserved_mib) = (free_bytes >> 20, reserved_bytes >> 20);
+        let free_mib = free_bytes >> 20;
+        let reserved_mib = reserved_bytes >> 20;
         // A write also waits on a full disk, so the lack of space comes first.
         if free_bytes < reserved_bytes {
             Self::Full {
@@ -217,7 +218,8 @@ impl DiskMonitor {
         stop_reason: watch::Receiver<StopReason>,
     ) -> Result<(), String> {
         // Counting rounds instead of reading a clock keeps a paused process from looking stalled.
-        let (mut previous, mut seconds) = (writes.position(), 0);
+        let mut previous = writes.position();
+        let mut seconds = 0;
         while *stop_reason.borrow() == StopReason::Running {
             let position = writes.position();
             if std::mem::replace(&mut previous, position) != position {

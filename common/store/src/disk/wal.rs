@@ -235,10 +235,8 @@ pub(super) fn segment_frames(
     segment: usize,
     last: u64,
 ) -> io::Result<Vec<FrameLocation>> {
-    let (mut offset, end) = (
-        (segment * SEGMENT_BYTES) as u64,
-        ((segment + 1) * SEGMENT_BYTES) as u64,
-    );
+    let mut offset = (segment * SEGMENT_BYTES) as u64;
+    let end = ((segment + 1) * SEGMENT_BYTES) as u64;
     let mut frames: Vec<FrameLocation> = Vec::new();
     while frames.last().is_none_or(|frame| frame.number < last) {
         let mut header = [0; HEADER_BYTES];

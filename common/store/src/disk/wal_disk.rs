@@ -133,7 +133,8 @@ impl WalDisk {
             changed: Condvar::new(),
         });
         let flusher = {
-            let (sled, shared) = (Arc::clone(&sled), Arc::clone(&shared));
+            let sled = Arc::clone(&sled);
+            let shared = Arc::clone(&shared);
             std::thread::Builder::new()
                 .name("store-flusher".into())
                 .spawn(move || shared.run_flusher(&sled))

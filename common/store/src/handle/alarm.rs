@@ -121,7 +121,8 @@ mod tests {
         fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
             let service = self.0.lock().unwrap().get(&peer.id).cloned();
             let failed = |peer: String, reason: String| RpcError::NotSent { peer, reason };
-            let (target, peer) = (peer.id, peer.name.clone());
+            let target = peer.id;
+            let peer = peer.name.clone();
             Box::pin(async move {
                 let Some(service) = service else {
                     return Err(failed(peer, "not started yet".into()));
@@ -134,7 +135,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn every_node_reports_inconsistent_nodes_found_by_leader() {
-        let (network, dir) = (InProcessTransport::default(), tempfile::tempdir().unwrap());
+        let network = InProcessTransport::default();
+        let dir = tempfile::tempdir().unwrap();
         let members = ["a", "b", "c"].map(|name| Member::new(name, name));
         let mut stores = Vec::new();
         for member in &members {

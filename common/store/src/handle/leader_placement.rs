@@ -138,7 +138,8 @@ mod tests {
     /// Returns what each of `voters` reaches if the links in the bit set `cut` are down.
     fn reach(voters: u64, cut: u32) -> BTreeMap<u64, BTreeSet<u64>> {
         let is_up = |from: u64, to: u64| {
-            let (low, high) = (from.min(to), from.max(to));
+            let low = from.min(to);
+            let high = from.max(to);
             low == high || cut & (1 << (high * (high - 1) / 2 + low)) == 0
         };
         let reached = |from| (0..voters).filter(|to| is_up(from, *to)).collect();

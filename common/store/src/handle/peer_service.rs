@@ -103,7 +103,8 @@ impl RaftPeer for PeerService {
         let mut stop_rx = inner.stop_tx.subscribe();
         // The first request that fails ends the stream, after the responses to the earlier ones.
         let failure = Arc::new(OnceLock::new());
-        let (service, failed) = (self.clone(), Arc::clone(&failure));
+        let service = self.clone();
+        let failed = Arc::clone(&failure);
         let stream_broken = Arc::clone(&inner.stream_broken);
         let requests = request.into_inner().scan((), move |(), request| {
             let request = request.inspect_err(|_| stream_broken.notify_one());
@@ -282,7 +283,8 @@ impl Store {
             let witness =
                 witness.map_or_else(|| request.from.to_string(), |peer| peer.name.clone());
             let reason = rollback_check::outdated_reason(&witness, &acked, &position);
-            let (raft, stop_tx) = (self.inner.raft.clone(), self.inner.stop_tx.clone());
+            let raft = self.inner.raft.clone();
+            let stop_tx = self.inner.stop_tx.clone();
             // Do not make the requester wait for this node to stop.
             tokio::spawn(async move {
                 supervisor::stop(&raft, &stop_tx, StopReason::Outdated(reason)).await

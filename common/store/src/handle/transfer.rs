@@ -55,7 +55,8 @@ impl Store {
 
     /// Waits until `target` has replicated this leader's current log and has responded since.
     async fn wait_until_caught_up(&self, target: u64) -> Result<(), Error> {
-        let (raft, start) = (&self.inner.raft, InstantOf::<Types>::now());
+        let raft = &self.inner.raft;
+        let start = InstantOf::<Types>::now();
         let last = self.inner.log_reader.vote_and_last_log_id().1;
         let wait = raft.wait(Some(self.inner.request_timeout));
         let caught_up = wait.metrics(

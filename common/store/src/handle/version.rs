@@ -29,7 +29,8 @@ impl Store {
     /// Checks that every member can apply `task`. A stale view is safe, because the version never
     /// decreases.
     pub(super) fn check_cluster_version(&self, task: &Task) -> Result<(), Error> {
-        let (required, current) = (task.required_version(), self.view().cluster_version());
+        let required = task.required_version();
+        let current = self.view().cluster_version();
         if required <= current {
             return Ok(());
         }

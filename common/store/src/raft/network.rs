@@ -157,7 +157,8 @@ impl PeerNetwork {
 
     /// Notifies a peer that it has lost acknowledged entries, which makes it stop.
     async fn report_log_reversion(&self, acked: AckedState) -> RPCError<Types> {
-        let (network, peer) = (&self.network, &self.peer);
+        let network = &self.network;
+        let peer = &self.peer;
         metrics::record_log_reversion();
         let last = acked.last.map(|last| last.index);
         tracing::error!(peer = %peer.name, ?last, "peer has lost entries that it acknowledged; ignoring its response");

@@ -17,7 +17,8 @@ mod tests {
 
     #[test]
     fn joint_consensus_needs_majority_of_each_set() {
-        let (old, new) = (BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5]));
+        let old = BTreeSet::from([1, 2, 3]);
+        let new = BTreeSet::from([3, 4, 5]);
         let voter_sets = [old, new];
         assert!(has_majority(&voter_sets, |id| id != 1 && id != 5));
         assert!(!has_majority(&voter_sets, |id| id <= 3));

@@ -213,7 +213,8 @@ impl RaftStateMachine<Types> for StateMachine {
         mut snapshot: SnapshotFile,
     ) -> io::Result<()> {
         snapshot.flush_writes().await?;
-        let (snapshots, expected) = (Arc::clone(&self.snapshots), meta.clone());
+        let snapshots = Arc::clone(&self.snapshots);
+        let expected = meta.clone();
         let data = run_blocking(self.simulated, move || {
             snapshots.install(&expected, &snapshot)
         })
@@ -250,7 +251,8 @@ impl SnapshotBuilder {
     async fn save(&self, data: SnapshotContents) -> io::Result<()> {
         let data = Arc::new(data);
         loop {
-            let (snapshots, meta) = (Arc::clone(&self.snapshots), self.meta.clone());
+            let snapshots = Arc::clone(&self.snapshots);
+            let meta = self.meta.clone();
             let data = Arc::clone(&data);
             let result = run_blocking(self.simulated, move || snapshots.save(&meta, &data)).await?;
             match result {

@@ -116,8 +116,10 @@ mod tests {
 
     #[test]
     fn sum_is_independent_of_update_order() {
-        let (a, b) = (resource("a", "1"), resource("b", "1"));
-        let (mut first, mut second) = (ResourceSet::default(), ResourceSet::default());
+        let a = resource("a", "1");
+        let b = resource("b", "1");
+        let mut first = ResourceSet::default();
+        let mut second = ResourceSet::default();
         first.put(Arc::clone(&a));
         first.put(Arc::clone(&b));
         second.put(b);

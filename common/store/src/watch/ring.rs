@@ -70,7 +70,8 @@ impl Ring {
         let (Some(first), Some(newest)) = (history.recent.first(), history.recent.last()) else {
             return;
         };
-        let (first, now) = (first.revision, newest.time);
+        let first = first.revision;
+        let now = newest.time;
         history
             .recent
             .into_iter()

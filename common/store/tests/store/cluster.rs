@@ -63,7 +63,8 @@ async fn acknowledged_writes_survive_leader_crash() {
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..3)
         .map(|node| {
-            let (store, done) = (cluster.store(node), Arc::clone(&done));
+            let store = cluster.store(node);
+            let done = Arc::clone(&done);
             tokio::spawn(async move {
                 let mut acknowledged = Vec::new();
                 for number in 0.. {
@@ -314,7 +315,8 @@ async fn leadership_transfers_to_target_during_writes() {
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..3)
         .map(|node| {
-            let (store, done) = (cluster.store(node), Arc::clone(&done));
+            let store = cluster.store(node);
+            let done = Arc::clone(&done);
             tokio::spawn(async move {
                 let mut count = 0;
                 while !done.load(Ordering::Relaxed) {
@@ -332,7 +334,8 @@ async fn leadership_transfers_to_target_during_writes() {
         .collect();
     for _ in 0..3 {
         let chosen = cluster.follower().await;
-        let (id, target) = (cluster.members[chosen].id, cluster.store(chosen));
+        let id = cluster.members[chosen].id;
+        let target = cluster.store(chosen);
         eventually("the target is leader", async || {
             let leader = cluster.stores().into_iter().find(Store::is_leader)?;
             let _ = leader.transfer_leader(id).await;
@@ -373,10 +376,8 @@ async fn restarted_node_becomes_active_under_write_load() {
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..30)
         .map(|writer| {
-            let (store, done) = (
-                cluster.store((restarted + 1 + writer % 2) % 3),
-                Arc::clone(&done),
-            );
+            let store = cluster.store((restarted + 1 + writer % 2) % 3);
+            let done = Arc::clone(&done);
             tokio::spawn(async move {
                 while !done.load(Ordering::Relaxed) {
                     let _ = store.propose(put(&format!("w{writer}"), "x")).await;

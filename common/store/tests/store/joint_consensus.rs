@@ -58,10 +58,8 @@ impl InterruptedRemoval {
             change(leader).await.ok()
         })
         .await;
-        let (store, id) = (
-            self.cluster.store(self.remaining),
-            self.cluster.members[self.removed].id,
-        );
+        let store = self.cluster.store(self.remaining);
+        let id = self.cluster.members[self.removed].id;
         eventually(
             "the removed node is neither member nor leader",
             async || {

@@ -198,7 +198,8 @@ impl Zone {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    let (zone, name) = (0..ZONES, 0..8_usize);
+    let zone = 0..ZONES;
+    let name = 0..8_usize;
     prop_oneof![
         6 => (zone.clone(), name.clone()).prop_map(|(zone, name)| Event::AddName(zone, name)),
         5 => (zone.clone(), name).prop_map(|(zone, name)| Event::RemoveName(zone, name)),

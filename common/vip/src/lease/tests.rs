@@ -181,10 +181,8 @@ fn inherited_vip_comes_first_and_is_never_used_for_another_hostname() {
         at(0),
     );
     let addresses = |leases: &VipLeases, name| leases.addresses(name).collect::<Vec<_>>();
-    let (of_a, of_b) = (
-        addresses(&leases, "a.mesh")[0],
-        addresses(&leases, "b.mesh")[0],
-    );
+    let of_a = addresses(&leases, "a.mesh")[0];
+    let of_b = addresses(&leases, "b.mesh")[0];
     let fallback: Vec<_> = VipAllocator::ZONE_FALLBACK.candidates("b.mesh").collect();
     let inherited = [("a.mesh".into(), of_b), ("c.mesh".into(), fallback[0])];
     let resource = InheritedVips(inherited.into()).to_resource();

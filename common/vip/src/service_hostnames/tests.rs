@@ -44,10 +44,8 @@ fn table(resources: &[&Resource]) -> ServiceHostnames {
 
 #[test]
 fn hostname_passes_to_next_oldest_service() {
-    let (old, new) = (
-        service("z", &[("app", "shop")], 1),
-        service("a", &[("app", "shop")], 2),
-    );
+    let old = service("z", &[("app", "shop")], 1);
+    let new = service("a", &[("app", "shop")], 2);
     let other = service("other", &[("app", "db")], 3);
     let generator = generator("g", "{{ label \"app\" }}.{{ .Zone }}.local");
     let mut table = table(&[&new, &generator, &old, &other]);

@@ -28,7 +28,8 @@ pub(super) struct CrossMeshListener {
 /// They contain the name that the user wrote, and the name with the hash suffix that a Kuma zone
 /// stores (kds §4.7). Both therefore work in a Torii zone under any global control plane.
 pub fn generated_gateway_names(gateway: &Resource) -> [String; 2] {
-    let (mesh, stored) = (&gateway.key.mesh, &gateway.key.name);
+    let mesh = &gateway.key.mesh;
+    let stored = &gateway.key.name;
     let other = if gateway.display_name() == stored {
         let extra: Vec<_> = [label::ZONE, label::NAMESPACE]
             .into_iter()

@@ -282,7 +282,8 @@ fn localhost_is_never_mesh_hostname() {
         .replace("Default.Mesh", "LocalHost")
         .replace(".virtual", ".localhost");
     let sources = parse_sources(&documents);
-    let (names, after) = (sources.names(), table_lines(&sources, "default"));
+    let names = sources.names();
+    let after = table_lines(&sources, "default");
     let all = format!("{names:?} {after:?}");
     assert!(!all.contains("localhost"), "{all}");
     assert!(names.contains("payments.mesh"));

@@ -279,7 +279,8 @@ impl<'a> Checker<'a> {
         new: &ParsedResource,
         stored: Option<&Resource>,
     ) -> Result<(), PermissionDenied> {
-        let (permissions, target) = (self.permissions, self.target(new));
+        let permissions = self.permissions;
+        let target = self.target(new);
         let action = || format!("write {}", new.key);
         let denied = || {
             permissions.missing_rule(
@@ -392,7 +393,8 @@ impl<'a> Checker<'a> {
         key: &ResourceKey,
         stored: Option<&Resource>,
     ) -> Result<(), PermissionDenied> {
-        let (permissions, target) = (self.permissions, Target::key(key));
+        let permissions = self.permissions;
+        let target = Target::key(key);
         let is_allowed = match stored {
             Some(stored) => {
                 self.allows_stored(AccessVerb::Delete, stored) && self.may_remove_policy(stored)

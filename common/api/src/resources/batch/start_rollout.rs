@@ -44,7 +44,8 @@ pub(crate) async fn start(
     }
     super::require_confirmation(&request.principal, &batch.skipped_restrictions)?;
     batch.add_intent_warnings(&request).await?;
-    let (api, before) = (&request.api, request.api.store.view());
+    let api = &request.api;
+    let before = request.api.store.view();
     let parameters = parameters(&request, &batch)?;
     let started = write::commit_planned(api, &request.principal, |view| {
         let now = clock::now();

@@ -19,7 +19,8 @@ impl ParsedBatch {
         &mut self,
         request: &AuthenticatedRequest,
     ) -> Result<(), Problem> {
-        let (intents, warnings) = (&self.intents, &mut self.warnings);
+        let intents = &self.intents;
+        let warnings = &mut self.warnings;
         warnings.extend(probe_warnings(request, intents));
         warnings.extend(default_permission_warnings(request, intents));
         warnings.extend(authz::write::warnings(&request.api.store.view(), intents));

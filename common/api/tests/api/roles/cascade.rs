@@ -14,7 +14,8 @@ use crate::fixture::{Fixture, empty_resource};
 #[tokio::test]
 async fn deleting_zone_requires_delete_of_its_resources() {
     let fixture = with_teams().await;
-    let (admin, pat) = (User::admin(&fixture), User::new(&fixture, "pat", &[]));
+    let admin = User::admin(&fixture);
+    let pat = User::new(&fixture, "pat", &[]);
     admin.applies("{type: Zone, name: east}").await;
     let labels = [("kuma.io/origin", "zone"), ("kuma.io/zone", "east")];
     let proxy = empty_resource::<Dataplane>("default", "theirs");
@@ -56,7 +57,8 @@ async fn write_that_removes_default_policy_requires_its_delete() {
     let fixture = Fixture::with_admission_hooks(Arc::new(SupersedeDefault)).await;
     let default = empty_resource::<TrafficPermission>("default", "allow-all");
     fixture.store(default, &[]).await;
-    let (admin, pat) = (User::admin(&fixture), User::new(&fixture, "pat", &[]));
+    let admin = User::admin(&fixture);
+    let pat = User::new(&fixture, "pat", &[]);
     let policy = "{type: MeshTrafficPermission, mesh: default, name: api, spec: {targetRef: {kind: Mesh}, \
                   from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]}}";
     let create = "{access: [CREATE], types: [MeshTrafficPermission]}";

@@ -46,10 +46,8 @@ async fn route_with_host_backend_is_marked_if_a_tenant_wrote_it() {
 #[tokio::test]
 async fn route_editor_writes_policies_of_routes_as_a_tenant() {
     let fixture = with_teams().await;
-    let (admin, bo) = (
-        User::admin(&fixture),
-        User::new(&fixture, "bo", &["team-blog"]),
-    );
+    let admin = User::admin(&fixture);
+    let bo = User::new(&fixture, "bo", &["team-blog"]);
     let is_labeled = |name| is_tenant(&fixture.stored("BodyLimitPolicy", "", name).unwrap());
     let blog_limit = limit("own.blog", "HTTPRoute");
     assert!(
@@ -86,7 +84,8 @@ async fn route_editor_writes_policies_of_routes_as_a_tenant() {
 #[tokio::test]
 async fn ordering_a_certificate_needs_the_right_to_write_its_secret() {
     let fixture = with_teams().await;
-    let (admin, cy) = (User::admin(&fixture), User::new(&fixture, "cy", &[]));
+    let admin = User::admin(&fixture);
+    let cy = User::new(&fixture, "cy", &[]);
     let certificate = "{type: ACMECertificate, name: www.blog, spec: {dnsNames: [a.example.com], secretName: tls, acceptTerms: true}}";
     let set = "{type: ListenerSet, name: www.blog, spec: {parentRef: {name: edge}, listeners: [{name: a, port: 443, protocol: HTTPS, hostname: a.example.com, tls: {certificateRefs: [{name: tls}], options: {torii.io/acme: letsencrypt}}}]}}";
     let role = |secrets: &str| {
@@ -127,7 +126,8 @@ async fn duplicate_api_key_is_rejected_in_any_order_without_quoting_it() {
             "{text}"
         );
     };
-    let (bad, good) = (keys("hunter2"), keys("other"));
+    let bad = keys("hunter2");
+    let good = keys("other");
     is_rejected(&format!("{bad}\n---\n{API_KEYS}"), "spec.apiKey.secretRef").await;
     admin.applies(&bad).await;
     is_rejected(API_KEYS, "spec.apiKey.secretRef").await;
@@ -138,10 +138,8 @@ async fn duplicate_api_key_is_rejected_in_any_order_without_quoting_it() {
 #[tokio::test]
 async fn policy_of_route_with_another_hostname_is_out_of_reach() {
     let fixture = with_teams().await;
-    let (admin, bo) = (
-        User::admin(&fixture),
-        User::new(&fixture, "bo", &["team-blog"]),
-    );
+    let admin = User::admin(&fixture);
+    let bo = User::new(&fixture, "bo", &["team-blog"]);
     let filter = "rules: [{filters: [{type: ExtensionRef, extensionRef: {group: torii.io, kind: BodyLimitPolicy, name: named}}], ";
     admin
         .applies(&super::http_route("www.blog", "www.example.com").replace("rules: [{", filter))

@@ -69,10 +69,8 @@ async fn user_can_grant_only_own_permissions() {
 async fn last_admin_cannot_be_removed_even_by_two_at_once() {
     let fixture = with_teams().await;
     let admins = [binding("ann", "admin", ""), binding("ben", "admin", "")].join("\n---\n");
-    let (ann, ben) = (
-        User::new(&fixture, "ann", &[]),
-        User::new(&fixture, "ben", &[]),
-    );
+    let ann = User::new(&fixture, "ann", &[]);
+    let ben = User::new(&fixture, "ben", &[]);
     for _ in 0..5 {
         User::admin(&fixture).applies(&admins).await;
         let (first, second) = tokio::join!(
@@ -197,7 +195,8 @@ async fn signing_keys_need_admin_whatever_rule_covers_secrets() {
 #[tokio::test]
 async fn rule_for_tokens_of_named_service_needs_its_keys_to_be_granted() {
     let fixture = with_teams().await;
-    let (admin, lead) = (User::admin(&fixture), User::new(&fixture, "lead", &[]));
+    let admin = User::admin(&fixture);
+    let lead = User::new(&fixture, "lead", &[]);
     let any = "{access: [GENERATE_DATAPLANE_TOKEN]}";
     let named = "{access: [GENERATE_DATAPLANE_TOKEN], mesh: default, when: [{dpToken: {tags: [{name: kuma.io/service, value: edge}]}}]}";
     let with_keys = format!(

@@ -15,11 +15,9 @@ async fn when_limits_targets_selectors_and_tokens() {
       {mesh: default, access: [GENERATE_DATAPLANE_TOKEN], when: [{dpToken: {tags: [{name: kuma.io/service, value: api}]}}, {dpToken: {tags: [{name: team, value: a}]}}]}]";
     User::admin(&fixture).applies(&role_for("kim", rules)).await;
     let kim = User::new(&fixture, "kim", &[]);
-    let (mesh, api, web) = (
-        "{kind: Mesh}",
-        "{kind: MeshService, name: api}",
-        "{kind: MeshService, name: web}",
-    );
+    let mesh = "{kind: Mesh}";
+    let api = "{kind: MeshService, name: api}";
+    let web = "{kind: MeshService, name: web}";
     let timeout = |target: &str, to: &[&str]| {
         let to = to
             .iter()

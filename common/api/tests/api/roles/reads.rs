@@ -147,10 +147,8 @@ async fn dry_run_needs_only_read_access_and_reveals_nothing_else() {
 #[tokio::test]
 async fn watch_follows_permissions_and_ends_when_binding_is_removed() {
     let (fixture, _) = with_routes().await;
-    let (admin, shop) = (
-        User::admin(&fixture),
-        User::new(&fixture, "sam", &["team-shop"]),
-    );
+    let admin = User::admin(&fixture);
+    let shop = User::new(&fixture, "sam", &["team-shop"]);
     let mut watch = fixture
         .stream(shop.request("GET", "/torii/watch", None))
         .await;

@@ -65,10 +65,8 @@ async fn route_editor_cannot_take_other_hostname_in_any_kind_of_route() {
 #[tokio::test]
 async fn route_cannot_affect_other_hosts_through_its_listener() {
     let fixture = with_teams().await;
-    let (admin, shop) = (
-        User::admin(&fixture),
-        User::new(&fixture, "sam", &["team-shop"]),
-    );
+    let admin = User::admin(&fixture);
+    let shop = User::new(&fixture, "sam", &["team-shop"]);
     admin
         .applies(&mesh_gateway(
             "wild",
@@ -119,7 +117,8 @@ async fn route_cannot_affect_other_hosts_through_its_listener() {
 async fn mesh_gateway_cannot_replace_that_of_other_hosts() {
     let fixture = with_teams().await;
     let rules = "[{access: [CREATE, UPDATE], types: [MeshGateway], hostnames: [shop.example.com]}]";
-    let (admin, pat) = (User::admin(&fixture), User::new(&fixture, "pat", &[]));
+    let admin = User::admin(&fixture);
+    let pat = User::new(&fixture, "pat", &[]);
     admin.applies(&role_for("pat", rules)).await;
     admin
         .applies(&mesh_gateway(
@@ -284,10 +283,8 @@ async fn namespace_label_does_not_put_policy_into_namespace() {
 #[tokio::test]
 async fn only_admin_sets_labels_of_kubernetes_metadata() {
     let fixture = with_teams().await;
-    let (admin, blog) = (
-        User::admin(&fixture),
-        User::new(&fixture, "bo", &["team-blog"]),
-    );
+    let admin = User::admin(&fixture);
+    let blog = User::new(&fixture, "bo", &["team-blog"]);
     let labeled = |label: &str| {
         let labels = format!("{{labels: {{torii.io/{label}: '1'}}, ");
         http_route("www.blog", "blog.example.com").replacen('{', &labels, 1)
@@ -307,7 +304,8 @@ async fn only_admin_sets_labels_of_kubernetes_metadata() {
 
 #[tokio::test]
 async fn zone_decides_by_synced_bindings_and_cannot_write_them() {
-    let (global, zone) = (with_teams().await, Fixture::zone().await);
+    let global = with_teams().await;
+    let zone = Fixture::zone().await;
     let rules = "[{access: [CREATE], types: [HTTPRoute], zones: [east]}]";
     User::admin(&global).applies(&role_for("eve", rules)).await;
     for kind in ["AccessRole", "AccessRoleBinding"] {

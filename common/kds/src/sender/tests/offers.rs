@@ -18,7 +18,8 @@ fn offers_beyond_limit_of_stream_get_full_snapshots() {
         ..SenderConfig::default()
     });
     for name in ["A", "B", "C", "D", "E", "F"] {
-        let (type_name, offer) = (kind(name), Offer::Digests(vec![1; MAX_BUCKETS]));
+        let type_name = kind(name);
+        let offer = Offer::Digests(vec![1; MAX_BUCKETS]);
         let event = SenderEvent::Resume { type_name, offer };
         sender.handle(event).unwrap();
     }

@@ -23,7 +23,8 @@ fn with_shared(mut event: SenderEvent, entries: EntrySet) -> SenderEvent {
 
 #[test]
 fn synced_streams_hold_no_reference_to_single_entries_or_keys() {
-    let (first, second) = (entry("a", "1"), entry("b", "1"));
+    let first = entry("a", "1");
+    let second = entry("b", "1");
     let references = |entry: &Arc<SyncEntry>| {
         let key = Arc::strong_count(&entry.key.name);
         (Arc::strong_count(entry), key)

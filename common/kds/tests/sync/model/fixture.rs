@@ -137,10 +137,8 @@ impl Model {
 
     /// Returns the change that produced `revision`.
     fn changed(&self, revision: u64) -> sender::SenderEvent {
-        let (before, after) = (
-            &self.history[revision as usize - 1],
-            &self.history[revision as usize],
-        );
+        let before = &self.history[revision as usize - 1];
+        let after = &self.history[revision as usize];
         let mut types = BTreeMap::new();
         for key in before.keys().chain(after.keys()) {
             if before.get(key) != after.get(key) {

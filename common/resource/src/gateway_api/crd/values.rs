@@ -100,7 +100,8 @@ fn reference(group: CrdShape, default_kind: &str) -> CrdShape {
 /// Requires that references to the same object each name a different section.
 pub(super) fn distinct_sections(references: &Value) -> Result<(), String> {
     let overlap = |a: &Value, b: &Value| {
-        let (first, second) = (&a["sectionName"], &b["sectionName"]);
+        let first = &a["sectionName"];
+        let second = &b["sectionName"];
         let identity = ["group", "kind", "name", "namespace"];
         identity.iter().all(|field| a[field] == b[field])
             && (first == second || first.is_null() || second.is_null())

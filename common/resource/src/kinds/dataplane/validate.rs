@@ -205,8 +205,8 @@ fn check_reachable_backends(redirection: &TransparentProxying, checker: &mut Fie
     };
     checker.each("reachableBackends.refs", &all.refs, |reference, checker| {
         check_backend_kind(&reference.kind, checker);
-        let (has_name, has_namespace) =
-            (!reference.name.is_empty(), !reference.namespace.is_empty());
+        let has_name = !reference.name.is_empty();
+        let has_namespace = !reference.namespace.is_empty();
         if !has_name && has_namespace {
             checker.reject("name", "name is required, when namespace is defined");
         } else if !has_name && reference.labels.is_empty() {

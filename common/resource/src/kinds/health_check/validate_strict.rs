@@ -37,7 +37,8 @@ fn check_http(http: &Http, checker: &mut FieldChecker<'_>) {
         .bytes()
         .any(|b| b.is_ascii_control() && b != b'\t');
     checker.reject_if(is_invalid, "path", "must not have control characters");
-    let (field, headers) = ("requestHeadersToAdd", &http.request_headers_to_add);
+    let field = "requestHeadersToAdd";
+    let headers = &http.request_headers_to_add;
     let reason = format_args!("must have at most {MAX_HEADERS} headers");
     checker.reject_if(headers.len() > MAX_HEADERS, field, reason);
     checker.each(field, headers, |entry, checker| {

@@ -51,7 +51,8 @@ impl HostnameTemplate {
     /// # Errors
     /// Fails if the template is malformed, or uses conditions, pipelines or other functions.
     pub fn parse(template: &str) -> Result<Self, String> {
-        let (mut parts, mut rest) = (Vec::new(), template);
+        let mut parts = Vec::new();
+        let mut rest = template;
         while let Some((mut text, after)) = rest.split_once("{{") {
             let (mut action, after) = after
                 .split_once("}}")

@@ -105,7 +105,8 @@ fn check_pem(pem: &[u8], checker: &mut FieldChecker<'_>) {
             .filter(|label| label.ends_with(suffix))
             .count()
     };
-    let (certificates, keys) = (count(CERTIFICATE), count(PRIVATE_KEY));
+    let certificates = count(CERTIFICATE);
+    let keys = count(PRIVATE_KEY);
     if certificates == 0 || keys != 1 {
         let reason =
             "must be PEM with at least one certificate (leaf first) and exactly one private key";

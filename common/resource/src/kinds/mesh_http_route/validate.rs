@@ -58,7 +58,8 @@ pub(super) fn validate_rule(
 
 fn validate_match(criteria: &HttpRouteMatch, checker: &mut FieldChecker<'_>) {
     if let Some(condition) = &criteria.path {
-        let (kind, value) = (condition.r#type, &condition.value);
+        let kind = condition.r#type;
+        let value = &condition.value;
         if kind == HttpRoutePathType::PathPrefix && value != "/" && value.ends_with('/') {
             let reason = "does not need a trailing slash because only a `/`-separated prefix or an entire path is matched";
             checker.reject("path.value", reason);

@@ -18,7 +18,8 @@ const MAX_TABLE_SIZE: i64 = 5_000_011;
 
 /// Applies Kuma's rules to an item of `to`, in a policy whose top-level kind is `top`.
 pub(super) fn item(item: &TargetItem<Conf>, top: TargetKind, checker: &mut FieldChecker<'_>) {
-    let (target, conf) = (&item.target_ref, &item.default);
+    let target = &item.target_ref;
+    let conf = &item.default;
     let is_gateway = top == TargetKind::MeshGateway;
     let kinds = &[
         TargetKind::Mesh,

@@ -18,7 +18,8 @@ pub(super) enum Rendered {
 
 /// Replaces each parameter with its value.
 pub(super) fn render<'a>(template: &str, value: impl Fn(&str) -> Option<&'a str>) -> Rendered {
-    let (mut text, mut rest) = (String::new(), template);
+    let mut text = String::new();
+    let mut rest = template;
     while let Some((before, after)) = rest.split_once("{{") {
         text.push_str(before);
         let Some((action, after)) = after.split_once("}}") else {

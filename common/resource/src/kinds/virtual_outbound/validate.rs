@@ -61,7 +61,8 @@ fn render_sample(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Re
 fn check_parameters(conf: &Conf, checker: &mut FieldChecker<'_>) {
     let mut seen = BTreeSet::new();
     checker.each("parameters", &conf.parameters, |parameter, checker| {
-        let (name, tag_key) = (&parameter.name, &parameter.tag_key);
+        let name = &parameter.name;
+        let tag_key = &parameter.tag_key;
         if !seen.insert(name) {
             checker.reject("name", format_args!("name {name:?} is already used"));
         }

@@ -16,7 +16,8 @@ pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
 }
 
 fn check_networking(networking: &Networking, checker: &mut FieldChecker<'_>) {
-    let (address, port) = (&networking.address, networking.port);
+    let address = &networking.address;
+    let port = networking.port;
     checker.admin_port(networking.admin.as_ref(), address, port);
     if networking.advertised_address.is_empty() && networking.advertised_port != 0 {
         checker.reject("advertisedAddress", "has to be defined with advertisedPort");

@@ -23,8 +23,10 @@ fn policy_is_rejected_unless_it_can_apply_to_its_target() {
     let to = |target: &str, conf: &str| {
         format!("to: [{{targetRef: {{kind: {target}}}, default: {{{conf}}}}}]")
     };
-    let (request, connect) = ("http: {requestTimeout: 1s}", "connectionTimeout: 1s");
-    let (gateway, route) = ("kind: Gateway, name: edge", "kind: HTTPRoute, name: app");
+    let request = "http: {requestTimeout: 1s}";
+    let connect = "connectionTimeout: 1s";
+    let gateway = "kind: Gateway, name: edge";
+    let route = "kind: HTTPRoute, name: app";
     let listener = "kind: Gateway, name: edge, sectionName: https";
     let shared = "kind: Gateway, name: edge, namespace: infra";
     let rules = format!("rules: [{{default: {{{request}}}}}]");

@@ -49,7 +49,8 @@ impl ProposalBatcher {
     ) -> Self {
         let time_limit = config.request_timeout;
         let (batcher, task) = Self::with_proposer(config.max_commands_per_entry, move |commands| {
-            let (raft, disk) = (raft.clone(), disk.clone());
+            let raft = raft.clone();
+            let disk = disk.clone();
             async move { propose(&raft, &disk, commands, time_limit).await }
         });
         supervisor.spawn("store-group-commit", task);

@@ -192,7 +192,9 @@ impl Peers {
     ) -> BTreeMap<u64, T> {
         let mut requests = JoinSet::new();
         for (&id, peer) in nodes {
-            let (peers, peer, call) = (Arc::clone(self), peer.clone(), call.clone());
+            let peers = Arc::clone(self);
+            let peer = peer.clone();
+            let call = call.clone();
             requests.spawn(async move { (id, peers.call(id, &peer, call).await) });
         }
         let mut responses = BTreeMap::new();
@@ -384,7 +386,8 @@ fn classify_error(peer: &Peer, status: &Status) -> RpcError {
         connecting |= error.is::<ConnectError>();
         cause = error.source();
     }
-    let (peer, mut reason) = (peer.name.clone(), status.message().to_owned());
+    let peer = peer.name.clone();
+    let mut reason = status.message().to_owned();
     if status.code() == tonic::Code::Unimplemented {
         reason.push_str("; check that it runs a compatible version of Torii");
     }

@@ -112,7 +112,8 @@ impl RollbackCheck {
         peer: Peer,
         is_retry: bool,
     ) -> impl Future<Output = (u64, Option<RollbackCheckResponse>)> + Send + use<> {
-        let (delay, time_limit) = (self.timeouts.retry_delay(), self.timeouts.election());
+        let delay = self.timeouts.retry_delay();
+        let time_limit = self.timeouts.election();
         let peers = Arc::clone(&self.peers);
         let request = RollbackCheckRequest {
             from: self.local_id,

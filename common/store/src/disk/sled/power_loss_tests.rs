@@ -74,7 +74,8 @@ fn restore(dir: &Path, other_files: Vec<(PathBuf, Vec<u8>)>, database: Vec<u8>) 
 /// Performs random synced appends and purges, so that sled moves and reuses its segments. Returns
 /// the log range.
 fn write_random_log(disk: &SledDisk, random: &mut Random) -> std::ops::Range<u64> {
-    let (mut first, mut end) = (0, 0);
+    let mut first = 0;
+    let mut end = 0;
     for _ in 0..random.below(120) {
         let (changes, range) = random_write(first, end, random);
         (first, end) = (range.start, range.end);

@@ -22,8 +22,10 @@ pub(super) fn flush_batch(changes: &[DiskWrite], last_frame: u64) -> io::Result<
 /// Returns the net effect of `changes`. The result is idempotent: it gives the same log whether or
 /// not the changes were already applied.
 pub(super) fn coalesce(changes: &[DiskWrite]) -> Vec<DiskWrite> {
-    let (mut truncate, mut purged) = (None::<u64>, None::<u64>);
-    let (mut records, mut slots) = (BTreeMap::new(), BTreeMap::new());
+    let mut truncate = None::<u64>;
+    let mut purged = None::<u64>;
+    let mut records = BTreeMap::new();
+    let mut slots = BTreeMap::new();
     for change in changes {
         match change {
             DiskWrite::Append { index, record } => drop(records.insert(*index, record)),

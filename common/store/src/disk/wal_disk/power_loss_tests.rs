@@ -105,7 +105,8 @@ fn synced_data_survives_torn_write() {
     let mut survived = 0;
     for seed in 0..SEEDS {
         let mut random = Random(seed);
-        let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let crashed = tempfile::tempdir().unwrap();
         let (mut disk, _) = WalDisk::open(dir.path()).unwrap();
         let synced = write_random_log(&disk, &mut random);
         stop_flusher(&mut disk);
@@ -131,10 +132,12 @@ fn synced_data_survives_torn_write() {
 
 #[test]
 fn no_data_is_lost_on_power_loss_during_flush() {
-    let (mut batches, mut flushes) = (0, 0);
+    let mut batches = 0;
+    let mut flushes = 0;
     for seed in 0..12 {
         let mut random = Random(seed);
-        let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let crashed = tempfile::tempdir().unwrap();
         let (mut disk, _) = WalDisk::open(dir.path()).unwrap();
         // Cap the WAL size in some runs, so that earlier segments have already been flushed.
         disk.shared.lock().max_segments = if seed.is_multiple_of(2) {

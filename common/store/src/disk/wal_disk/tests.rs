@@ -359,7 +359,8 @@ fn log_with_other_format_version_is_not_corrupt() {
         let (disk, _) = reopen(dir.path());
         write(&disk, [append(1, 10)]);
         if in_database {
-            let (slot, value) = (Slot::Frame, vec![4, 0]);
+            let slot = Slot::Frame;
+            let value = vec![4, 0];
             disk.sled
                 .write_synced(&[DiskWrite::Set { slot, value }])
                 .unwrap();

@@ -43,7 +43,8 @@ impl PeerNetwork {
             .await
             .map_err(failed)?;
         let size = option.snapshot_chunk_size().unwrap_or(1 << 20);
-        let (mut offset, mut data) = (0, Vec::new());
+        let mut offset = 0;
+        let mut data = Vec::new();
         let mut attempts = 0;
         loop {
             let chunk = Chunk {

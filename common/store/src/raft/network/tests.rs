@@ -37,10 +37,8 @@ fn replicate(
     tokio::task::JoinHandle<Vec<RpcResult<AppendResult>>>,
 ) {
     let (sender, requests) = unbounded_channel();
-    let (transport, timeouts) = (
-        PeerTransport::messages(TestPeer(sender)),
-        RaftTimeouts::default(),
-    );
+    let transport = PeerTransport::messages(TestPeer(sender));
+    let timeouts = RaftTimeouts::default();
     let mut network = Network {
         local_id: 1,
         peer_acks: Arc::default(),

@@ -361,7 +361,8 @@ mod tests {
 
     #[test]
     fn contents_without_user_history_are_refused_but_not_corrupt() {
-        let (mut written, mut user_history) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut user_history = Vec::new();
         write_contents(&mut written, &SnapshotContents::default()).unwrap();
         write_value(&mut user_history, &(None::<Revision>, 0_u64)).unwrap();
         let mut earlier = written.strip_suffix(user_history.as_slice()).unwrap();

@@ -60,7 +60,8 @@ impl Checker<'_> {
     /// Returns a route that names `policy` in a filter, and that the caller may not update.
     fn foreign_filter_user(&mut self, policy: &ResourceKey) -> Option<ResourceKey> {
         edge::policy_kind(policy.kind.as_str())?;
-        let (view, namespace) = (self.context.view, policy.name.rsplit('.').next()?);
+        let view = self.context.view;
+        let namespace = policy.name.rsplit('.').next()?;
         let routes = edge::ROUTES_WITH_FILTERS
             .into_iter()
             .flat_map(|kind| view.list(kind));

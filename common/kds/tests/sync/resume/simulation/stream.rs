@@ -59,7 +59,8 @@ impl Simulation {
 
     /// Returns the event that leads to `revision`.
     pub(super) fn update(&self, revision: usize) -> SenderEvent {
-        let (before, after) = (&self.history[revision - 1], &self.history[revision]);
+        let before = &self.history[revision - 1];
+        let after = &self.history[revision];
         if (before.epoch, &before.hidden) != (after.epoch, &after.hidden) {
             return self.loaded(revision);
         }
@@ -84,10 +85,8 @@ impl Simulation {
     pub(super) fn connect(&mut self, lag: usize) {
         self.streams += 1;
         (self.resources_sent, self.bytes) = (0, 0);
-        let (seed, is_to_zone) = (
-            DigestSeed(self.streams),
-            self.direction == Direction::ToZone,
-        );
+        let seed = DigestSeed(self.streams);
+        let is_to_zone = self.direction == Direction::ToZone;
         // A zone has only one node.
         let first = (self.history.len() - 1).saturating_sub(if is_to_zone { lag } else { 0 });
         let later = (first + 1..self.history.len()).map(|revision| self.update(revision));
