@@ -332,7 +332,8 @@ pub async fn run(
             &trust,
         )),
         diagnostics: diagnostics::router(readiness, {
-            let (evaluator, store) = (evaluator.clone(), store.clone());
+            let evaluator = evaluator.clone();
+            let store = store.clone();
             telemetry.with_collector(move || {
                 evaluator.record_metrics();
                 last_backup::record_metric(&store.view());

@@ -405,7 +405,8 @@ async fn current_api_deletes_unmodified_default_route_and_permission() {
     store.propose(proposal).await.unwrap();
     let view = store.view();
     let removed = |yaml: &str, stored: Option<&str>| {
-        let (written, stored) = (resource(yaml), stored.map(resource));
+        let written = resource(yaml);
+        let stored = stored.map(resource);
         let after = ProjectedState::new(&view, [(&written.key, Some(&*written.spec))]);
         let write = PlannedWrite {
             resource: &written,

@@ -22,7 +22,8 @@ async fn bootstrap_commits_one_revision_with_working_keys_and_runs_once() {
     let path = dir.path().join("node");
     let (node, admin) = init_single_node(&path, address, &[], now, false).unwrap();
     assert_eq!(cluster_id(&store.view()), None);
-    let (cluster, secrets) = (node.cluster.cluster_id, node.bootstrap_secrets.unwrap());
+    let cluster = node.cluster.cluster_id;
+    let secrets = node.bootstrap_secrets.unwrap();
     for _ in 0..2 {
         assert!(NodeDir::read(&path).unwrap().bootstrap_secrets.is_some());
         let bootstrap = run(

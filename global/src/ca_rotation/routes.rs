@@ -189,7 +189,8 @@ fn ca_status(
             pending_clients: Vec::new(),
         };
     };
-    let (phase, trust_bundle) = (rotation.phase, rotation.trust_bundle.clone());
+    let phase = rotation.phase;
+    let trust_bundle = rotation.trust_bundle.clone();
     let applied = rotation.into_applied();
     let nodes = match phase {
         CaRotationPhase::Complete => Vec::new(),

@@ -283,10 +283,8 @@ async fn addresses_of_drained_zone_leave_status_without_its_report() {
             enabled: None,
             drain,
         };
-        let (east, store) = (
-            Resource::new::<Zone>("", "east", &spec),
-            &global.summed.store,
-        );
+        let east = Resource::new::<Zone>("", "east", &spec);
+        let store = &global.summed.store;
         let stored = store.view().get(&east.key).cloned();
         let proposal = Proposal {
             changes: Vec::from_iter(copy(east, stored.as_deref())),

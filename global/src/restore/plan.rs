@@ -60,7 +60,11 @@ impl RestorePlan {
     /// Compares all `current` resources with those of a `backup`. For `keys_from_backup`, see
     /// [`RestoreCommitRequest`](super::RestoreCommitRequest).
     pub fn new(current: &[Resource], backup: &[Resource], keys_from_backup: bool) -> Self {
-        let restored = merge_current(true, backup.to_vec(), &current.iter().collect::<Vec<_>>());
+        let restored = merge_current(
+            true,
+            backup.to_vec(),
+            &current.into_iter().collect::<Vec<_>>(),
+        );
         let before = listed_by_key(current);
         let after = listed_by_key(&restored);
         let keys: BTreeSet<&ResourceKey> = before.keys().chain(after.keys()).copied().collect();

@@ -43,7 +43,8 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
 #[tokio::test]
 async fn status_follows_expiry_of_rest_certificate() {
     let dir = tempfile::tempdir().unwrap();
-    let (cert_file, key_file) = (dir.path().join("crt"), dir.path().join("key"));
+    let cert_file = dir.path().join("crt");
+    let key_file = dir.path().join("key");
     let day = Duration::from_secs(86_400);
     let ca = torii_auth::tls::Ca::generate("test", clock::now() - 100 * day).unwrap();
     let issue = |age: u32| {

@@ -111,7 +111,8 @@ impl SharedStatus {
         if is_new {
             self.update_local(|_| true);
         }
-        let (shared, zone) = (self.clone(), zone.to_owned());
+        let shared = self.clone();
+        let zone = zone.to_owned();
         tokio::spawn(async move {
             tokio::time::sleep(NAME_CONFLICT_TTL).await;
             shared.update_local(|aggregate| aggregate.clear_name_conflict(&zone, number));
@@ -404,7 +405,8 @@ mod tests {
         let [local, peer] =
             ["n1", "n2"].map(|node| SharedStatus::new(node, CancellationToken::new()));
         local.record_connect("east", Connection::default());
-        let (mut counter, mut sent) = (0, SentStatuses::new());
+        let mut counter = 0;
+        let mut sent = SentStatuses::new();
         let mut report = |sequence, objects: &[(&str, &str)]| {
             let objects = objects.iter().map(|(name, status)| GatewayApiObject {
                 name: (*name).to_owned(),

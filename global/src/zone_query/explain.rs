@@ -30,7 +30,8 @@ impl ZoneQueryRouter {
     ) -> Result<Response, Problem> {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let permits = &Semaphore::new(MAX_CONCURRENT_ZONES);
-        let (mut queries, mut disconnected) = (Vec::new(), Vec::new());
+        let mut queries = Vec::new();
+        let mut disconnected = Vec::new();
         for zone in self.zones().into_iter().filter(has_gateway) {
             if zone.connected != Some(true) {
                 disconnected.push(format!("zone {}: unknown: it is not connected", zone.name));

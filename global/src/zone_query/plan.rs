@@ -118,7 +118,8 @@ impl ZoneQueryRouter {
         if zone.kind != ZoneKind::Torii {
             return Err("it runs Kuma, which cannot evaluate a plan".to_owned());
         }
-        let (name, can_write) = (zone.name.clone(), change.can_write);
+        let name = zone.name.clone();
+        let can_write = change.can_write;
         let can_read_secrets = change.can_read_secrets;
         let filter = move || match &change.after {
             Some((after, batch)) => preview(&name, &change.before, after, batch),

@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn zones_leave_only_if_other_nodes_may_commit_without_this_one() {
-        let (good, bad) = (DiskState::Healthy, DiskState::Stalled { seconds: 10 });
+        let good = DiskState::Healthy;
+        let bad = DiskState::Stalled { seconds: 10 };
         let rows: [(u64, Option<u64>, &[DiskState], _); 8] = [
             (3, Some(1), &[bad, good, good], Some(CANNOT_WRITE)),
             (3, Some(1), &[bad, good, bad], None),

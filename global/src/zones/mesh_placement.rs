@@ -208,9 +208,11 @@ pub(crate) fn reconcile_placements(
     view: &View,
     now: Timestamp,
 ) -> (Vec<Change>, Option<Timestamp>) {
-    let (mut changes, mut next_expiry) = (Vec::new(), None);
+    let mut changes = Vec::new();
+    let mut next_expiry = None;
     for existing in view.list(PLACEMENT_KIND) {
-        let (mesh, zone) = (&existing.key.mesh, &existing.key.name);
+        let mesh = &existing.key.mesh;
+        let zone = &existing.key.name;
         let idle_since = std::str::from_utf8(&existing.spec).unwrap_or_default();
         let idle_since: Option<Timestamp> = idle_since.parse().ok();
         let owners = [

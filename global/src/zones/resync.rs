@@ -121,7 +121,8 @@ mod tests {
         };
         let change = |resource: Resource, is_created: bool| {
             let key = resource.key.clone();
-            let (now, other) = (Some(Arc::new(resource)), None);
+            let now = Some(Arc::new(resource));
+            let other = None;
             let (before, after) = if is_created {
                 (other, now)
             } else {

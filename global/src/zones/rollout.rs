@@ -57,7 +57,8 @@ impl ZoneRolloutView {
             return true;
         }
         batch.changes.iter().any(|change| {
-            let (key, kind) = (&change.key, change.key.kind.as_str());
+            let key = &change.key;
+            let kind = change.key.kind.as_str();
             let is_referenced = || match Staging::of(key) {
                 Some(Staging::Secret) => true,
                 Some(Staging::Staged) => {

@@ -65,7 +65,8 @@ impl KdsServerState {
         client: &AuthenticatedZone,
         direction: Direction,
     ) -> Result<StreamRegistration, Status> {
-        let (zone, process) = (&client.zone, client.headers.process.as_ref());
+        let zone = &client.zone;
+        let process = client.headers.process.as_ref();
         let existing = match self.shared.conflicting_instance(zone, process) {
             Some(existing) => existing,
             None => match self.registry.register(zone, direction, process.cloned()) {

@@ -32,10 +32,12 @@ impl ZoneTraffic for KdsServerState {
     ) -> Result<Response<Self::ReportZoneTrafficStream>, Status> {
         let client = Self::authorize(&request)?;
         let registration = self.register_stream(&client, Direction::Traffic)?;
-        let (zones, mut reports) = (self.clone(), request.into_inner());
+        let zones = self.clone();
+        let mut reports = request.into_inner();
         let (status_tx, status_rx) = oneshot::channel();
         tokio::spawn(async move {
-            let (traffic, mut last) = (&zones.shared.traffic, None);
+            let traffic = &zones.shared.traffic;
+            let mut last = None;
             let set_error = |error| {
                 zones.shared.set_report_error(
                     &client.zone,

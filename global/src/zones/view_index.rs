@@ -129,7 +129,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn index_is_shared_for_one_view_and_then_released() {
-        let (cache, view) = (ViewIndexCache::default(), View::default());
+        let cache = ViewIndexCache::default();
+        let view = View::default();
         let index = cache.get(view.clone());
         assert!(Arc::ptr_eq(&index, &cache.get(view)));
         let other = Arc::downgrade(&cache.get(View::default()));

@@ -37,7 +37,8 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     let store = store.await.unwrap();
     let old = Ca::generate(torii_cluster::init::CA_NAME, now()).unwrap();
     let new = Ca::generate(&next_ca_name(now()), now()).unwrap();
-    let (old_name, new_name) = (torii_cluster::init::CA_NAME, next_ca_name(now()));
+    let old_name = torii_cluster::init::CA_NAME;
+    let new_name = next_ca_name(now());
 
     let start = start_trust_phase(&store.view(), old.certificate_pem(), &new);
     store.propose(start.clone()).await.unwrap();

@@ -134,8 +134,10 @@ fn identify(ancestor: &ParentStatus) -> (&str, Option<&str>, &str) {
 }
 
 fn unusable_target(target: &EdgeTarget, namespace: &str) -> ParentStatus {
-    let (reference, field) = (&target.reference, target.field());
-    let (kind, name) = (&reference.kind, &reference.name);
+    let reference = &target.reference;
+    let field = target.field();
+    let kind = &reference.kind;
+    let name = &reference.name;
     let accepted = if target.is_forbidden {
         let message =
             format!("{field}: only an administrator of all MeshGateways may target a {kind}");

@@ -163,10 +163,8 @@ async fn ancestors_are_summed_and_a_missing_target_is_an_error() {
             }],
             ..ObjectStatus::default()
         };
-        let (view, objects) = (
-            global.summed.store.view(),
-            StatusMap::unit(id.clone(), Arc::new(status)),
-        );
+        let view = global.summed.store.view();
+        let objects = StatusMap::unit(id.clone(), Arc::new(status));
         let report = ZoneReport {
             sequence: 1,
             epoch: view.epoch(),

@@ -57,7 +57,8 @@ fn unreported_zone_is_unknown() {
 
 #[test]
 fn reports_of_deleted_zones_are_dropped_unless_connected() {
-    let (mut node, mut peer) = (StatusAggregate::default(), StatusAggregate::default());
+    let mut node = StatusAggregate::default();
+    let mut peer = StatusAggregate::default();
     let names = ["connected", "deleted", "disconnected"];
     for zone in names {
         node.record_connect(zone, connection(1));
@@ -355,7 +356,8 @@ fn nodes_agree_on_first_of_two_conflicting_zones() {
         process: process.to_string(),
         ..ZoneState::default()
     };
-    let (a, b) = (process("a"), process("b"));
+    let a = process("a");
+    let b = process("b");
     for (local, local_at, other, other_at, conflict) in [
         (&a, 5, &b, 6, None),
         (&b, 6, &a, 5, Some(&a)),

@@ -47,7 +47,8 @@ fn authentication_cost_is_linear_in_header_size() {
         max_error_bytes: 1024,
         measure_time: true,
     };
-    let (keys, allowed) = (key_ring(), allowlist());
+    let keys = key_ring();
+    let allowed = allowlist();
     let from = Some([127, 0, 0, 1].into());
     bounds.assert_linear("heads", HEADER_SHAPES, |text| {
         let mut headers = MetadataMap::new();

@@ -41,7 +41,8 @@ impl Fixture {
 
     /// Returns the changes with which `zone` reports a proxy of the only mesh, and so places it.
     fn register(&self, name: &str, zone: &str) -> Vec<Change> {
-        let (view, meshes) = (self.store.view(), BTreeSet::from(["m".to_owned()]));
+        let view = self.store.view();
+        let meshes = BTreeSet::from(["m".to_owned()]);
         let mut changes = mesh_placement::place_for_dataplanes(&view, meshes, zone, false);
         changes.push(create(proxy(name, zone)));
         changes

@@ -147,7 +147,8 @@ async fn type_larger_than_message_limit_is_sent_in_chunks() {
         fixture.commit(vec![secret]).await;
     }
     let mut downstream = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
-    let (mut names, mut chunks) = (BTreeSet::new(), 0);
+    let mut names = BTreeSet::new();
+    let mut chunks = 0;
     loop {
         let chunk = downstream.next().await.unwrap();
         assert!(prost::Message::encoded_len(&chunk) < MAX_MESSAGE_BYTES);
@@ -164,7 +165,8 @@ async fn type_larger_than_message_limit_is_sent_in_chunks() {
 #[tokio::test]
 async fn second_zone_with_same_name_is_rejected_and_status_lists_both() {
     let process = |text: &str| text.parse::<ZoneInstanceId>().unwrap();
-    let (first, second) = (process("a f1 127.0.0.21"), process("b f2 127.0.0.22"));
+    let first = process("a f1 127.0.0.21");
+    let second = process("b f2 127.0.0.22");
     let fixture = Fixture::new().await;
     let mut downstream = Downstream::open_as(&fixture, "Config", Some(&first))
         .await

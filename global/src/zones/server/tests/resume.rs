@@ -57,7 +57,8 @@ async fn sync(fixture: &Fixture, replica: &mut Replica, position: Option<Checkpo
         first = Some(transaction);
         async { Err("one transaction is enough".to_owned()) }
     };
-    let (receiver, responses) = (receiver.resuming(seed, stored), responses.into_inner());
+    let receiver = receiver.resuming(seed, stored);
+    let responses = responses.into_inner();
     let end = driver::run_receiver(receiver, responses, queue, controls, store, |_| {}).await;
     let transaction = first.unwrap_or_else(|| panic!("{end}"));
     assert_eq!(transaction.rejected, []);
@@ -124,7 +125,8 @@ async fn resumed_zone_equals_one_that_synced_from_nothing() {
     let store = &fixture.zones.store;
     let mut draws = (0_u64..).map(|count| ResourceVersion::from_body(&count.to_le_bytes()));
     let mut random = || DigestSeed(1).fingerprint(&draws.next().unwrap()) >> 8;
-    let (mut replica, mut saved) = (Replica::new(), None);
+    let mut replica = Replica::new();
+    let mut saved = None;
     // Kinds of which the zone lost a resource that still exists.
     let mut withdrawn = BTreeSet::new();
     for round in 0..60 {
