@@ -211,7 +211,8 @@ impl GatewayApiStatus {
             state.deployments = stored.map(|json| (json.clone(), decode(json)));
         }
         let engine_status = Arc::clone(&self.engine.status().borrow());
-        let (expected, dataplanes) = (&engine_status.gateways, &mut state.dataplanes);
+        let expected = &engine_status.gateways;
+        let dataplanes = &mut state.dataplanes;
         dataplanes.retain(|id, _| expected.contains_key(id));
         let mut gateways = BTreeMap::<NamespacedName, GatewayProxies>::new();
         for (id, _) in expected.iter().filter(|(_, served)| served.is_some()) {

@@ -273,7 +273,8 @@ impl KdsClient {
     async fn run_connection(&self, address: &GlobalAddress, limits: &mut SilenceLimits) -> String {
         // Status shows the expiry even if the global is unreachable. The streams report a bad file.
         let _ = connect::load_token(self).await;
-        let (liveness, trust_bundle) = (Liveness::default(), self.trust_bundle());
+        let liveness = Liveness::default();
+        let trust_bundle = self.trust_bundle();
         let channel = connect::open_channel(&self.config, &trust_bundle, address, &liveness);
         let channel = match channel.await {
             Ok(channel) => channel,

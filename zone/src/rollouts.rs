@@ -117,8 +117,8 @@ impl RolloutRunner {
         let mut runs = Vec::new();
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut progress, mut proxies) =
-            (self.proxies.engine.progress(), self.inventory.changes());
+        let mut progress = self.proxies.engine.progress();
+        let mut proxies = self.inventory.changes();
         loop {
             let view = self.store.view();
             let mut writes = self.store.watch(view.revision());
@@ -289,7 +289,8 @@ impl RolloutRunner {
         }
         run.compared_revision = (revision, Instant::now());
         run.compared_proxies = status.gateways.keys().cloned().collect();
-        let (planner, batch) = (self.proxies.planner.clone(), run.batch.clone());
+        let planner = self.proxies.planner.clone();
+        let batch = run.batch.clone();
         let occasion = run.occasion();
         run.comparison = Some(Box::pin(async move {
             let effect = planner.candidate_effect(batch).await;
@@ -351,7 +352,8 @@ impl RolloutRunner {
 
     /// Stores a verdict as a resource. Unlike metadata, that makes a revision, which watchers see.
     async fn store_verdict(&self, status: RolloutZoneStatus) {
-        let (name, attempt) = (status.rollout.clone(), status.attempt);
+        let name = status.rollout.clone();
+        let attempt = status.attempt;
         let verdict = ZoneVerdict(status);
         let stored = self.store.update("health gate", |view| {
             // An operator may have just aborted it.

@@ -249,8 +249,8 @@ impl Components {
             .with_tunnels(identity.tunnel.clone());
         let status_table = engine.status_table();
         tasks.spawn_loop("rejection records", engine.record_writer());
-        let (disconnects, reconcile_status) =
-            (DisconnectTracker::default(), ReconcileStatus::default());
+        let disconnects = DisconnectTracker::default();
+        let reconcile_status = ReconcileStatus::default();
         let deregistration = DeregistrationReconciler {
             disconnects: disconnects.clone(),
             snapshots: snapshots.clone(),
@@ -289,7 +289,8 @@ impl Components {
             certificates,
         );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
-        let (proxies, snapshot_cache) = (status_table.clone(), snapshots.clone());
+        let proxies = status_table.clone();
+        let snapshot_cache = snapshots.clone();
         let gateway_api =
             GatewayApiStatus::new(store.clone(), handle.clone(), snapshot_cache, proxies);
         tasks.spawn_loop("Gateway API status", gateway_api.clone().run());

@@ -135,7 +135,8 @@ impl TestZone {
             )
             .await;
         });
-        let (task_store, disconnects) = (store.clone(), admission.disconnects.clone());
+        let task_store = store.clone();
+        let disconnects = admission.disconnects.clone();
         tokio::spawn(async move {
             torii_reconcile::run(
                 task_store,

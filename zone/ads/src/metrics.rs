@@ -142,7 +142,8 @@ mod tests {
     /// The measurement must not wait for the next change, which may be hours later.
     #[test]
     fn unchanged_config_is_measured_immediately() {
-        let (mut session, mut times) = (Session::new(XdsVariant::Delta), StageTimes::default());
+        let mut session = Session::new(XdsVariant::Delta);
+        let mut times = StageTimes::default();
         for _ in 0..2 {
             let desired = DesiredConfig {
                 examination: None,

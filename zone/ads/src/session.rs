@@ -230,7 +230,8 @@ impl Session {
             // Envoy has already warmed the clusters that it reports, or is warming them
             // independently of this stream.
             for (name, version) in &request.initial_versions {
-                let (name, version) = (name.as_str(), version.as_str());
+                let name = name.as_str();
+                let version = version.as_str();
                 self.warming.mark_warm(Arc::from(name), Arc::from(version));
             }
         }
@@ -243,7 +244,8 @@ impl Session {
     /// Stores the configuration to work toward.
     fn set_desired(&mut self, desired: Arc<DesiredConfig>) {
         let previous = self.desired.clone();
-        let (empty, snapshot) = (XdsSnapshot::new(), &*desired.snapshot);
+        let empty = XdsSnapshot::new();
+        let snapshot = &*desired.snapshot;
         let before = previous.as_ref().map_or(&empty, |before| &before.snapshot);
         let mut has_changes = false;
         for type_url in TypeUrl::ALL {

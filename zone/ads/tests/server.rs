@@ -110,7 +110,8 @@ impl Fixture {
             desired: watch::Sender::new(desired),
             closed: closed_sender,
         });
-        let (status_table, shutdown) = (ProxyStatusTable::new(), CancellationToken::new());
+        let status_table = ProxyStatusTable::new();
+        let shutdown = CancellationToken::new();
         let server = AdsServer::new(
             admission,
             status_table.clone(),

@@ -75,7 +75,8 @@ async fn try_all(
     let attempt = |(index, url)| async move { (index, url, try_fetch(url, request).await) };
     let mut attempts: FuturesUnordered<_> = zone.all().map(attempt).collect();
     let has_several = attempts.len() > 1;
-    let (mut reasons, mut rejection) = (Vec::new(), None);
+    let mut reasons = Vec::new();
+    let mut rejection = None;
     while let Some((index, url, response)) = attempts.next().await {
         let address = url.to_string().trim_end_matches('/').to_owned();
         let reason = match response? {
@@ -148,12 +149,11 @@ mod tests {
     #[tokio::test]
     async fn retry_uses_replaced_ca_and_token() {
         let replies = [StubReply::respond(200, r#"{"bootstrap":"YTogMQo="}"#)];
-        let (old, zone) = (
-            StubServer::https(&replies).await,
-            StubServer::https(&replies).await,
-        );
+        let old = StubServer::https(&replies).await;
+        let zone = StubServer::https(&replies).await;
         let dir = tempfile::tempdir().unwrap();
-        let (ca, token) = (dir.path().join("ca"), dir.path().join("token"));
+        let ca = dir.path().join("ca");
+        let token = dir.path().join("token");
         let write = |ca_pem: &str, text: &str| {
             std::fs::write(&ca, ca_pem).unwrap();
             std::fs::write(&token, text).unwrap();

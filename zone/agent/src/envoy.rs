@@ -218,8 +218,9 @@ mod tests {
     fn search_prefers_explicit_then_path_then_binary_location() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);
-        let (installed, on_path, sibling) =
-            (at(".envoy/bin/envoy"), at("bin/envoy"), at("target/envoy"));
+        let installed = at(".envoy/bin/envoy");
+        let on_path = at("bin/envoy");
+        let sibling = at("target/envoy");
         for file in [&installed, &on_path] {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, "").unwrap();
@@ -250,7 +251,8 @@ mod tests {
         let envoy = bin.join("envoy");
         std::fs::write(&envoy, "").unwrap();
         std::fs::set_permissions(&bin, std::fs::Permissions::from_mode(0o777)).unwrap();
-        let (path, current_exe) = (Some(OsString::from(&bin)), dir.path().join("torii"));
+        let path = Some(OsString::from(&bin));
+        let current_exe = dir.path().join("torii");
         let searched = search(None, path.clone(), &current_exe, is_trusted).unwrap_err();
         assert!(
             searched[0].contains("writable by other users"),

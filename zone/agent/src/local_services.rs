@@ -65,7 +65,8 @@ impl LocalServices {
             outbound_port: config.outbound_port,
             inbound_port: config.inbound_port,
         });
-        let (mut served, mut table_poller) = (None, None);
+        let mut served = None;
+        let mut table_poller = None;
         if let Some(server) = config.server {
             let (refresh, refresh_requests) = mpsc::channel(MAX_WAITING_QUERIES);
             let (served_tx, table) = watch::channel(None);

@@ -26,7 +26,8 @@ pub(crate) async fn wait_for_port(
     timeout: Option<Duration>,
 ) -> Result<(), DataplaneError> {
     let listen_error = |reason| DataplaneError::Listen { address, reason };
-    let (start, mut warned) = (Instant::now(), false);
+    let start = Instant::now();
+    let mut warned = false;
     loop {
         match bind(address).map_err(|error| error.kind()) {
             Err(io::ErrorKind::AddrNotAvailable) => {

@@ -246,7 +246,8 @@ impl AgentFlags {
             envoy = envoy_version.version,
             "fetching the Envoy bootstrap"
         );
-        let (admin, xds_socket) = (sockets.admin_socket(), sockets.xds_socket());
+        let admin = sockets.admin_socket();
+        let xds_socket = sockets.xds_socket();
         let start = Start {
             client: BootstrapClient {
                 zone: &zone,

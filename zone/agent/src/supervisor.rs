@@ -201,7 +201,8 @@ mod tests {
         let (_sender, mut commands) = mpsc::channel(1);
         let dir = tempfile::tempdir().unwrap();
         let zone = crate::ZoneAddresses::new(&["https://127.0.0.1:1".parse().unwrap()]).unwrap();
-        let (admin, socket) = (dir.path().join("admin.sock"), dir.path().join("zone.sock"));
+        let admin = dir.path().join("admin.sock");
+        let socket = dir.path().join("zone.sock");
         let admin = EnvoyAdmin::new(&admin);
         let shutdown = ShutdownPlan {
             xds_proxy: XdsProxy::open(

@@ -98,7 +98,8 @@ impl TrafficCounter {
 
     /// Starts to report as the proxy `node`. Reports continue while the proxy drains.
     pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node, admin: EnvoyAdmin) {
-        let (pending, ended) = (Arc::clone(&self.pending), self.ended.clone());
+        let pending = Arc::clone(&self.pending);
+        let ended = self.ended.clone();
         let started = self.started.clone();
         let overloaded = Arc::clone(&self.overloaded);
         self.tasks.spawn(async move {
@@ -180,7 +181,8 @@ async fn poll_overload(
 async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: CancellationToken) {
     let _ended = ended.drop_guard();
     let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, receiver);
-    let (mut line, mut has_warned) = (Vec::new(), false);
+    let mut line = Vec::new();
+    let mut has_warned = false;
     let mut hangs = HangDetector::default();
     loop {
         line.clear();

@@ -56,7 +56,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let rounds = std::env::var("TORII_BENCH_ROUNDS").ok();
     let rounds = rounds.and_then(|text| text.parse().ok()).unwrap_or(7);
-    let (mut p99, mut per_second) = (Vec::new(), Vec::new());
+    let mut p99 = Vec::new();
+    let mut per_second = Vec::new();
     println!("round  p99 µs: torii dnsmasq  answers/s: torii dnsmasq");
     for round in 0..rounds {
         // Alternate the order, because the first server runs with colder caches.

@@ -210,7 +210,9 @@ fn handle_datagram(
     pending: &mut JoinSet<()>,
 ) -> Option<Vec<u8>> {
     if let Some(refreshed) = resolver.refresh_on_miss(packet) {
-        let (packet, socket, resolver) = (packet.to_vec(), socket.clone(), resolver.clone());
+        let packet = packet.to_vec();
+        let socket = socket.clone();
+        let resolver = resolver.clone();
         pending.spawn(async move {
             refreshed.await;
             if let Some(answer) = resolver.answer(&packet, DnsTransport::Udp).await {
@@ -227,7 +229,9 @@ fn handle_datagram(
     let Some(permit) = resolver.upstream.try_acquire() else {
         return Some(servfail(packet));
     };
-    let (packet, socket, resolver) = (packet.to_vec(), socket.clone(), resolver.clone());
+    let packet = packet.to_vec();
+    let socket = socket.clone();
+    let resolver = resolver.clone();
     pending.spawn(async move {
         let answer = resolver.forward(&packet, DnsTransport::Udp, &permit).await;
         let _ = socket.send_to(&answer, from).await;

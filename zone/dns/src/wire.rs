@@ -141,7 +141,8 @@ impl DnsAnswer {
     /// owner is `zone`, or the query name if `zone` is `None`.
     pub(crate) fn add_negative_soa(&mut self, zone: Option<&Name>, seconds: u16) {
         let zone = zone.map_or_else(|| self.name(), Name::clone);
-        let (time, ttl) = (i32::from(seconds), u32::from(seconds));
+        let time = i32::from(seconds);
+        let ttl = u32::from(seconds);
         // MNAME and RNAME are placeholders, because clients never use them.
         let soa = SOA::new(zone.clone(), zone.clone(), 1, time, time, time, ttl);
         let record = Record::from_rdata(zone, ttl, RData::SOA(soa));

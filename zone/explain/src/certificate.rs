@@ -45,7 +45,8 @@ pub(crate) fn rejection(
         Some(_) => presented.find_map(|found| Some((found, found.date_error.clone()?)))?,
         None => {
             let first = certificates.first()?;
-            let (name, hosts) = (server_name?, first.hosts.join(", "));
+            let name = server_name?;
+            let hosts = first.hosts.join(", ");
             (
                 first,
                 format!("it is not valid for {name}, only for [{hosts}]"),
@@ -86,10 +87,8 @@ fn parse(secret: &ir::Secret, now: Option<i64>) -> Option<ParsedCertificate<'_>>
             0 => "it".to_owned(),
             _ => format!("its issuer {}", certificate.subject()),
         };
-        let (start, end) = (
-            certificate.validity.not_before,
-            certificate.validity.not_after,
-        );
+        let start = certificate.validity.not_before;
+        let end = certificate.validity.not_after;
         if now? < start.timestamp() {
             Some(format!("{subject} is not valid before {start}"))
         } else {

@@ -9,7 +9,8 @@ use crate::matching;
 
 /// Returns the response to the request if it is a preflight.
 pub(crate) fn preflight_reply(rules: &CorsRules, headers: &Headers) -> Option<LocalReply> {
-    let (origin, method) = (value(headers, "origin")?, value(headers, REQUEST_METHOD)?);
+    let origin = value(headers, "origin")?;
+    let method = value(headers, REQUEST_METHOD)?;
     if headers.method != "OPTIONS" {
         return None;
     }

@@ -89,7 +89,8 @@ impl Observations<'_> {
         outcome: &mut RequestOutcome,
     ) {
         let failure = |route: &ir::ResourceRef| {
-            let (find, gateway) = (self.route_failure?, gateway.source.as_ref()?);
+            let find = self.route_failure?;
+            let gateway = gateway.source.as_ref()?;
             let reason = find(&gateway.resource.key(), &route.key())?;
             Some(format!("{route}: {reason}"))
         };

@@ -320,7 +320,8 @@ fn route_outcome(
         Some((_, ir::Action::Respond(_))) | None => {}
     }
     for (to, share) in rule.iter().flat_map(|rule| &rule.mirrors) {
-        let (share, service) = (share.get(), to.service());
+        let share = share.get();
+        let service = to.service();
         explanation.notes.push(format!(
             "{share}% of the requests are mirrored to {service}"
         ));

@@ -211,7 +211,8 @@ pub fn sampled_routes(
     let mut samples = samples.to_vec();
     samples.sort_by_key(|sample| (sample.port, sample.route, sample.path.len()));
     samples.dedup_by_key(|sample| (sample.port, sample.route));
-    let (mut matcher, mut routes) = (RouteMatcher::default(), BTreeMap::new());
+    let mut matcher = RouteMatcher::default();
+    let mut routes = BTreeMap::new();
     let mut chains = ChainIndexes::new();
     for sample in samples {
         let mut request = sample.request(gateway);
@@ -375,7 +376,8 @@ impl<'a> Comparison<'a> {
         old: &Located<'_>,
         new: &Located<'_>,
     ) -> bool {
-        let (name, now) = (request.server_name.as_deref(), Some(self.now));
+        let name = request.server_name.as_deref();
+        let now = Some(self.now);
         let rejects = |located: &Located<'_>| {
             certificate::rejection(located.gateway, located.chain, name, now).is_some()
         };

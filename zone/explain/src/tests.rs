@@ -101,7 +101,8 @@ fn external_service_host_is_rewritten_by_filter_or_egress() {
 /// There can be thousands of routes, each with its own reason.
 #[test]
 fn reasons_truncate_long_hosts_and_paths() {
-    let (host, path) = ("a".repeat(100_000), "b".repeat(100_000));
+    let host = "a".repeat(100_000);
+    let path = "b".repeat(100_000);
     let host_step = explain_url(&format!("http://{host}/"), &[]).virtual_host;
     let route_step = explain_url(&format!("http://x.a.com/{path}"), &[]).route;
     let hosts = host_step.others.iter().map(|item| &item.reason);

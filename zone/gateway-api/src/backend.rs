@@ -83,7 +83,8 @@ impl RouteBackends<'_, '_> {
         let not_found = |message: String| ApiFailure::new("BackendNotFound", message);
         let port = port.ok_or_else(|| not_found("a Service needs a port".to_owned()))?;
         self.reader.depend_on("BackendService", &service);
-        let (objects, usage) = (self.reader.objects, self.usage);
+        let objects = self.reader.objects;
+        let usage = self.usage;
         let used = ServicePortUse {
             service,
             port,
@@ -363,7 +364,8 @@ pub(crate) fn resolve_service(
     objects: &ApiObjects,
     policies: &TlsPolicyTable,
 ) -> Option<ResolvedService> {
-    let (local, table) = (local_service(used, objects, policies), &objects.failover);
+    let local = local_service(used, objects, policies);
+    let table = &objects.failover;
     if !table.gateways.contains_key(gateway) || why_unsupported(used, objects, policies).is_some() {
         return local;
     }

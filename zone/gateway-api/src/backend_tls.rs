@@ -29,7 +29,8 @@ impl CheckedTlsPolicy {
         policy: &ApiObject<api::BackendTLSPolicy>,
         reader: &mut ObjectReader<'_>,
     ) -> Self {
-        let (spec, namespace) = (&policy.spec.validation, &policy.meta.name.namespace);
+        let spec = &policy.spec.validation;
+        let namespace = &policy.meta.name.namespace;
         let (ca, unresolved) = reader.ca_bundle(
             &policy.meta,
             &spec.ca_certificate_refs,
@@ -106,7 +107,8 @@ fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>),
             "wellKnownCACertificates: must be System or torii.io/insecure-skip-verify unless caCertificateRefs is set",
         );
     }
-    let (mut dns_names, mut uris) = (Vec::new(), Vec::new());
+    let mut dns_names = Vec::new();
+    let mut uris = Vec::new();
     for (index, name) in spec.subject_alt_names.iter().enumerate() {
         match (name.r#type.as_str(), &name.hostname, &name.uri) {
             ("Hostname", Some(name), _) if !name.is_empty() => dns_names.push(name.clone()),

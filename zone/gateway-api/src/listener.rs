@@ -234,10 +234,8 @@ impl CheckedListener {
             Some((index, entry)) => (format!("perPort[{index}].tls"), &entry.tls),
             None => ("default".to_owned(), &frontend.default),
         };
-        let (field, validation) = (
-            format!("spec.tls.frontend.{field}.validation"),
-            config.validation.as_ref()?,
-        );
+        let field = format!("spec.tls.frontend.{field}.validation");
+        let validation = config.validation.as_ref()?;
         let (ca, failures) = reader.ca_bundle(
             &gateway.meta,
             &validation.ca_certificate_refs,

@@ -100,7 +100,8 @@ type Versions<T> = [Option<Arc<ApiObject<T>>>; 2];
 
 impl<T> ObjectTable<T> {
     fn put(&mut self, key: &ResourceKey, new: Option<ApiObject<T>>) -> Versions<T> {
-        let (before, new) = (self.by_key.remove(key), new.map(Arc::new));
+        let before = self.by_key.remove(key);
+        let new = new.map(Arc::new);
         if let Some(before) = &before {
             self.by_name.remove(before.meta.name.clone(), key.clone());
         }

@@ -135,7 +135,8 @@ impl<'a> ObjectReader<'a> {
         }
         self.inputs
             .insert(ResolverInput::Grants(to.namespace.clone()));
-        let (from_kind, from_namespace) = (from.key.kind.as_str(), &*from.name.namespace);
+        let from_kind = from.key.kind.as_str();
+        let from_namespace = &*from.name.namespace;
         let is_granted = self
             .objects
             .grants
@@ -243,7 +244,8 @@ impl<'a> ObjectReader<'a> {
         field: &str,
         kind_reason: &'static str,
     ) -> (Option<Arc<CaBundle>>, Vec<ApiFailure>) {
-        let (mut bundles, mut failures) = (Vec::new(), Vec::new());
+        let mut bundles = Vec::new();
+        let mut failures = Vec::new();
         for (index, reference) in references.iter().enumerate() {
             match self.config_map(from, reference, kind_reason) {
                 Ok(bundle) => bundles.push(bundle),

@@ -42,7 +42,8 @@ impl RouteSpec {
         hostnames: &[String],
         rules: RuleSpecs,
     ) -> Self {
-        let (mut valid, mut invalid_hostnames) = (BTreeSet::<Arc<str>>::new(), Vec::new());
+        let mut valid = BTreeSet::<Arc<str>>::new();
+        let mut invalid_hostnames = Vec::new();
         for (index, name) in hostnames.iter().enumerate() {
             match hostname::normalize(name) {
                 Some(name) => drop(valid.insert(name.into())),

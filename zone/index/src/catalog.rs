@@ -247,7 +247,8 @@ impl ServiceCatalog {
         zone: &str,
     ) -> Result<&CatalogPort, String> {
         let target = &backend.target;
-        let (kind, name) = (target.kind, &target.name);
+        let kind = target.kind;
+        let name = &target.name;
         let oldest = self
             .matching(target, route, zone)
             .into_iter()

@@ -51,7 +51,8 @@ impl EgressMesh {
         else {
             return;
         };
-        let (upstreams, mut other) = (&mut outbound.upstreams, other.upstreams);
+        let upstreams = &mut outbound.upstreams;
+        let mut other = other.upstreams;
         for added in candidate.services {
             match self
                 .services

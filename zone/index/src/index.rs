@@ -305,10 +305,8 @@ impl Index {
         stale.extend(egresses.map(|name| ResourceKey::of::<kinds::ZoneEgress>("", name)));
         let ingresses = self.ingresses.names();
         stale.extend(ingresses.map(|name| ResourceKey::of::<kinds::ZoneIngress>("", name)));
-        let (kind, services) = (
-            kinds::KubernetesService::DESCRIPTOR.name,
-            &self.context.kubernetes_services,
-        );
+        let kind = kinds::KubernetesService::DESCRIPTOR.name;
+        let services = &self.context.kubernetes_services;
         stale.extend(
             services
                 .names()

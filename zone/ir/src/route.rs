@@ -129,7 +129,9 @@ pub struct RouteId {
 impl fmt::Display for RouteId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ResourceRef { kind, mesh, name } = &self.resource;
-        let (name, rule, r#match) = (original_name(kind, name), self.rule, self.r#match);
+        let name = original_name(kind, name);
+        let rule = self.rule;
+        let r#match = self.r#match;
         let slash = if mesh.is_empty() { "" } else { "/" };
         write!(f, "{kind}/{mesh}{slash}{name}/rule/{rule}/match/{match}")
     }
@@ -298,7 +300,8 @@ pub fn shadowed_routes<'a>(domain: &str, routes: &'a [Arc<Route>]) -> Vec<(&'a R
         }
     };
     let messages = shadowed.into_iter().map(|(later, earlier)| {
-        let (later, earlier) = (&*routes[later], &*routes[earlier]);
+        let later = &*routes[later];
+        let earlier = &*routes[earlier];
         let name = match &earlier.tie_break {
             TieBreak::GatewayApi(order) => format!("{} {}", earlier.id.resource.kind, order.name),
             _ => earlier.source.resource.name.to_string(),

@@ -148,7 +148,8 @@ impl GatewayCopier {
         wanted: &Objects,
         copies: Option<&Objects>,
     ) -> (Vec<GatewayDeployment>, bool) {
-        let (mut deployments, mut is_done) = (Vec::new(), true);
+        let mut deployments = Vec::new();
+        let mut is_done = true;
         for (id, copy) in wanted {
             let existing = copies.and_then(|copies| copies.get(id));
             let problem = match self.refusal(&id.0) {

@@ -354,7 +354,8 @@ mod tests {
         };
         let mut tracker = NodeTracker::new(Mode::Global);
         let mut is_healthy = |voter, reachable, after| {
-            let (members, now) = ([node(voter, reachable)], started + after);
+            let members = [node(voter, reachable)];
+            let now = started + after;
             tracker.update(&members, now);
             tracker.is_healthy("torii-control-plane-0", &members, now)
         };

@@ -377,10 +377,8 @@ impl XdsSnapshot {
     /// Returns whether both snapshots share the same map for a type. `false` does not imply that
     /// the contents differ.
     pub fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
-        let (resources, other) = (
-            &self.types[type_url.index()],
-            &other.types[type_url.index()],
-        );
+        let resources = &self.types[type_url.index()];
+        let other = &other.types[type_url.index()];
         resources.ptr_eq(other) || resources.is_empty() && other.is_empty()
     }
 

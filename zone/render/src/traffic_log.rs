@@ -49,7 +49,8 @@ pub fn add(
                 conditions: Vec::new(),
             }]
         };
-        let (http, tcp) = (log(&http_result, &request), log(TCP_RESULT, "-"));
+        let http = log(&http_result, &request);
+        let tcp = log(TCP_RESULT, "-");
         for name in [listener.name.clone(), listener.quic_name()] {
             let rendered = snapshot.get(TypeUrl::Listener, &name);
             if let Some(logged) =

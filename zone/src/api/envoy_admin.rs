@@ -27,7 +27,8 @@ impl ProxyQueryHandler {
         proxy: &ProxyId,
         request: AdminRequest,
     ) -> Result<Option<Response>, Problem> {
-        let (is_dump, is_json) = (request.page() == AdminPage::ConfigDump, request.json);
+        let is_dump = request.page() == AdminPage::ConfigDump;
+        let is_json = request.json;
         let failed = |reason: &str| {
             let detail = format!("failed to query {proxy}: {}", untrusted_message(reason));
             Problem::new(StatusCode::BAD_GATEWAY, TITLE, detail)

@@ -37,7 +37,8 @@ impl ProxyQueryHandler {
     /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
     pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
         let ExplainRequest { selector, request } = parse_query(query)?;
-        let (statuses, engine) = (self.status_table.clone(), self.engine.clone());
+        let statuses = self.status_table.clone();
+        let engine = self.engine.clone();
         // A canary answers only if it is named, or if no other replica works.
         let is_working = move |id: &ProxyId| {
             let status = statuses.get(id);
@@ -58,10 +59,8 @@ impl ProxyQueryHandler {
                 Problem::bad_request(error.to_string())
             }
         })?;
-        let (id, rollout) = (
-            view.proxy.id.clone(),
-            self.engine.rollout_of(&view.proxy.id),
-        );
+        let id = view.proxy.id.clone();
+        let rollout = self.engine.rollout_of(&view.proxy.id);
         let served = self
             .engine
             .query_version(Some(id.clone()), move |index| index.view(&id));
@@ -81,7 +80,8 @@ impl ProxyQueryHandler {
             })
             .map(|problem| format!("proxy {proxy}: {}", problem.reason));
         let endpoint_health = self.endpoint_health.clone();
-        let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
+        let statuses = self.status_table.clone();
+        let degraded = self.degraded_services().await?;
         let withheld = self
             .engine
             .status()
@@ -91,7 +91,8 @@ impl ProxyQueryHandler {
             .cloned();
         run_explain(move || {
             let id = &view.proxy.id;
-            let (status, rendered) = (statuses.get(id).unwrap_or_default(), render_gateway(&view));
+            let status = statuses.get(id).unwrap_or_default();
+            let rendered = render_gateway(&view);
             let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 now: Some(clock::now().as_second()),
@@ -126,7 +127,8 @@ impl ProxyQueryHandler {
 
     /// Names a replica of the same gateway that serves the candidate of a rollout, if there is one.
     async fn canary_note(&self, view: &GatewayView) -> Option<String> {
-        let (engine, proxy) = (self.engine.clone(), view.proxy.id.clone());
+        let engine = self.engine.clone();
+        let proxy = view.proxy.id.clone();
         let found = self.engine.query(move |index| {
             let gateway = index.served_gateway(&proxy);
             index.proxies().find_map(|id| {
@@ -153,7 +155,8 @@ impl ProxyQueryHandler {
         let context = context.ok_or_else(|| Problem::internal(TITLE))?;
         let context = context.map_err(|error| self.not_found(&error))?;
         let endpoint_health = self.endpoint_health.clone();
-        let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
+        let statuses = self.status_table.clone();
+        let degraded = self.degraded_services().await?;
         run_explain(move || {
             let id = &context.view.proxy.id;
             let dns = endpoint_health.dns().findings();

@@ -69,7 +69,8 @@ pub(crate) fn advertisement_change(
     tunnels: Option<&TunnelAdvertisement>,
 ) -> Option<Change> {
     let before: IngressSpec = ingress.decode::<ZoneIngress>().ok()?;
-    let (mut after, mut spec) = (ingress.clone(), before.clone());
+    let mut after = ingress.clone();
+    let mut spec = before.clone();
     spec.available_services = match connection {
         ProxyConnection::Connected | ProxyConnection::Lost => services.to_vec(),
         ProxyConnection::Closed => Vec::new(),

@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn initiator_takes_free_port_and_keeps_it() {
-        let (new, acceptor) = (initiator("", "", 0), acceptor("in", "192.0.2.1"));
+        let new = initiator("", "", 0);
+        let acceptor = acceptor("in", "192.0.2.1");
         let choose =
             |local: &TunnelPeer, others: &[TunnelPeer]| choose_endpoint(local, "b", "west", others);
         let endpoint_at = |port| Some(("192.0.2.1".to_owned(), port));
@@ -275,8 +276,8 @@ mod tests {
             ingress
         };
         let advertise = |settings: &TunnelAdvertisement, ingress: &Resource| {
-            let (mut updated, mut spec) =
-                (ingress.clone(), ingress.decode::<ZoneIngress>().unwrap());
+            let mut updated = ingress.clone();
+            let mut spec = ingress.decode::<ZoneIngress>().unwrap();
             settings.apply(&mut updated, &mut spec);
             Resource {
                 labels: updated.labels,

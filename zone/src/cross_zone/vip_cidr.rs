@@ -64,7 +64,8 @@ pub(crate) async fn apply(
     let key = ActiveVipCidrs::key();
     let stored = view.get(&key).map(|item| &**item);
     let active = ActiveVipCidrs::from_resource(stored);
-    let (current, cidrs) = (active.configured(), config.vip_cidrs);
+    let current = active.configured();
+    let cidrs = config.vip_cidrs;
     for network in cidrs.networks().filter(|network| !is_private(*network)) {
         tracing::warn!(
             %network,

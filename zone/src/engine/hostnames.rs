@@ -145,7 +145,8 @@ pub(crate) fn hostnames(
     gateway: &ir::Gateway,
     fails: impl Fn(&str, &ir::Endpoint) -> bool,
 ) -> Vec<HostnameHealth> {
-    let (mut found, mut unrouted) = (Vec::new(), BTreeMap::new());
+    let mut found = Vec::new();
+    let mut unrouted = BTreeMap::new();
     for table in gateway.route_tables.values() {
         // Either all other hosts have an endpoint or none has, so no host is read without a policy.
         let hosts = table

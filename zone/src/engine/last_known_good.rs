@@ -59,7 +59,9 @@ fn metadata_key(key: &ResourceKey) -> String {
 /// Returns the resource that a metadata key refers to, or `None` for unrelated keys.
 fn parse_metadata_key(metadata_key: &str) -> Option<ResourceKey> {
     let mut parts = metadata_key.strip_prefix(PREFIX)?.splitn(3, '/');
-    let (kind, mesh, name) = (parts.next()?, parts.next()?, parts.next()?);
+    let kind = parts.next()?;
+    let mesh = parts.next()?;
+    let name = parts.next()?;
     Some(ResourceKey::new(kind, mesh, name))
 }
 

@@ -21,7 +21,8 @@ impl Engine {
         // An xDS stream that a snapshot woke may be waiting for this thread.
         tokio::task::yield_now().await;
         let is_new = self.progress.borrow().local_revision != revision;
-        let (index, usage) = (&self.index, &mut self.policy_usage);
+        let index = &self.index;
+        let usage = &mut self.policy_usage;
         let unmatched_changed = is_new && usage.update_unmatched(index);
         for id in affected {
             if !self.snapshots.is_connected(id) {

@@ -71,7 +71,8 @@ impl Engine {
         if with_mtls.len() > 1 {
             self.certificates.prepare(&store_view, with_mtls).await;
         }
-        let (mut gateways, mut results) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut gateways = BTreeMap::<_, Vec<_>>::new();
+        let mut results = Vec::new();
         for id in connected {
             let identity = || {
                 if !self.index.has_mtls(&id.mesh) {

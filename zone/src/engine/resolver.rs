@@ -223,7 +223,8 @@ async fn wait_for_work(store: &Store, watch: &mut Watch, names: &mut LookupSet) 
 /// Returns the persisted addresses.
 pub(crate) fn stored_addresses(view: &View) -> HostAddresses {
     let entries = view.metadata_from(PREFIX).map_while(|(name, list)| {
-        let (host, list) = (name.strip_prefix(PREFIX)?, std::str::from_utf8(list));
+        let host = name.strip_prefix(PREFIX)?;
+        let list = std::str::from_utf8(list);
         let addresses = list.unwrap_or_default().split(',');
         Some(addresses.filter_map(move |address| Some((host, address.parse().ok()?))))
     });

@@ -159,7 +159,8 @@ impl Engine {
         self.stable_of_canaries
             .retain(|id, _| rollouts.iter().any(|rollout| rollout.canaries.contains(id)));
         let mut dropped = std::mem::take(&mut self.staged);
-        let (mut switched, mut has_new) = (BTreeSet::new(), false);
+        let mut switched = BTreeSet::new();
+        let mut has_new = false;
         for rollout in rollouts {
             let is_same =
                 |staged: &StagedVersion| Arc::ptr_eq(&staged.rollout.batch, &rollout.batch);
@@ -171,7 +172,8 @@ impl Engine {
                 has_new = true;
                 switched.extend(rollout.canaries.iter().cloned());
                 // A plain write that came after the batch was computed wins.
-                let (view, mut batch) = (self.store.view(), Batch::clone(&rollout.batch));
+                let view = self.store.view();
+                let mut batch = Batch::clone(&rollout.batch);
                 batch
                     .changes
                     .retain(|change| view.get(&change.key) == change.before.as_ref());

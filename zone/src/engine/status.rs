@@ -236,7 +236,8 @@ impl Engine {
         affected: &BTreeSet<ProxyId>,
         removed: &BTreeSet<ProxyId>,
     ) {
-        let (index, snapshots) = (&self.index, &self.snapshots);
+        let index = &self.index;
+        let snapshots = &self.snapshots;
         self.status.send_if_modified(|status| {
             let is_sidecar = |id: &ProxyId| status.sidecars.contains(id);
             let dropped = removed.iter().filter(|id| {

@@ -26,10 +26,8 @@ async fn idle_checkpoint_applies_until_stored_checkpoint_changes() {
     write(&zone, &gateway("gw", "edge")).await;
     let snapshots = SnapshotCache::default();
     let (mut engine, handle) = engine(&zone, &snapshots);
-    let (proxy, instance) = (
-        authenticated_proxy("gw", &token("gw")),
-        ProxyInstanceId::default(),
-    );
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let instance = ProxyInstanceId::default();
     let reached = || {
         handle
             .progress()
@@ -89,10 +87,8 @@ async fn rebuild_closes_stream_of_deleted_dataplane() {
     let zone = TestZone::synced().await;
     let snapshots = SnapshotCache::default();
     let (mut engine, _handle) = engine(&zone, &snapshots);
-    let (proxy, instance) = (
-        authenticated_proxy("gw", &token("gw")),
-        ProxyInstanceId::default(),
-    );
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let instance = ProxyInstanceId::default();
     let stream = snapshots
         .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
@@ -115,7 +111,8 @@ pub(super) async fn write(zone: &TestZone, yaml: &str) {
 
 pub(super) fn engine(zone: &TestZone, snapshots: &SnapshotCache) -> (Engine, EngineHandle) {
     let certificates = ProxyCertificates::new(clock::now);
-    let (store, endpoint_health) = (zone.store.clone(), EndpointHealthTracker::default());
+    let store = zone.store.clone();
+    let endpoint_health = EndpointHealthTracker::default();
     Engine::new(
         "east",
         store,
@@ -149,10 +146,8 @@ async fn proxies_keep_config_when_mesh_is_deleted() {
     write(&zone, &gateway("gw", "edge")).await;
     let snapshots = SnapshotCache::default();
     let (mut engine, handle) = engine(&zone, &snapshots);
-    let (proxy, instance) = (
-        authenticated_proxy("gw", &token("gw")),
-        ProxyInstanceId::default(),
-    );
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let instance = ProxyInstanceId::default();
     let stream = snapshots
         .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
@@ -186,10 +181,8 @@ async fn errors_of_disconnected_gateway_are_dropped_on_change() {
     write(&zone, mesh_gateway).await;
     let snapshots = SnapshotCache::default();
     let (mut engine, handle) = engine(&zone, &snapshots);
-    let (proxy, instance) = (
-        authenticated_proxy("gw", &token("gw")),
-        ProxyInstanceId::default(),
-    );
+    let proxy = authenticated_proxy("gw", &token("gw"));
+    let instance = ProxyInstanceId::default();
     let stream = snapshots
         .open(&proxy, DataplaneFeatures::default(), &instance)
         .unwrap();
@@ -217,10 +210,8 @@ async fn queued_render_requests_are_batched() {
     let mut streams = Vec::new();
     for name in ["a", "b", "c"] {
         write(&zone, &gateway(name, "edge")).await;
-        let (proxy, instance) = (
-            authenticated_proxy(name, &token(name)),
-            ProxyInstanceId::default(),
-        );
+        let proxy = authenticated_proxy(name, &token(name));
+        let instance = ProxyInstanceId::default();
         streams.push((proxy, instance));
     }
     engine.rebuild(&zone.store.view()).await;

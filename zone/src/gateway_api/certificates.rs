@@ -214,7 +214,8 @@ mod tests {
         let lifetime = Duration::from_secs(86_400) * days;
         let issued = ca.issue("a", [host], lifetime, at(0)).unwrap();
         let source = |kind, name: &str| {
-            let (mesh, name) = (Arc::default(), name.into());
+            let mesh = Arc::default();
+            let name = name.into();
             ResourceRef { kind, mesh, name }.field("spec")
         };
         let certificate = ResolvedCertificate {

@@ -83,7 +83,8 @@ pub(super) struct ObjectDelivery<'a> {
 impl GatewayProxies {
     /// Adds a connected proxy.
     pub(super) fn add_connected(&mut self, id: &ProxyId, status: ProxyStatus) {
-        let (applied, rejections) = (status.applied, &status.rejections);
+        let applied = status.applied;
+        let rejections = &status.rejections;
         let answered = status
             .answered
             .as_ref()

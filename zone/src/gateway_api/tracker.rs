@@ -231,7 +231,8 @@ impl StatusTracker {
     fn set_proxies(&mut self, proxies: BTreeMap<NamespacedName, GatewayProxies>) {
         let gone = self.proxies.keys().filter(|key| !proxies.contains_key(key));
         for gateway in proxies.keys().chain(gone) {
-            let (before, after) = (self.proxies.get(gateway), proxies.get(gateway));
+            let before = self.proxies.get(gateway);
+            let after = proxies.get(gateway);
             let affected = match before.zip(after) {
                 Some((before, after)) if before == after => continue,
                 Some((before, after)) if before.health == after.health => &self.waiting,

@@ -15,7 +15,8 @@ pub(super) async fn save(config: &ZoneConfig, nodes: &[String]) {
     if nodes.is_empty() || !config.discover_global_nodes {
         return;
     }
-    let (path, text) = (config.data_dir.join(FILE), nodes.join("\n"));
+    let path = config.data_dir.join(FILE);
+    let text = nodes.join("\n");
     let written = tokio::task::spawn_blocking(move || write_public(&path, text.as_bytes()));
     if let Ok(Err(error)) = written.await {
         tracing::warn!(%error, "failed to save the addresses of the global nodes");
@@ -32,7 +33,8 @@ pub(super) async fn pick(config: &ZoneConfig, attempt: usize) -> Option<GlobalAd
         let saved = tokio::fs::read_to_string(config.data_dir.join(FILE)).await;
         for line in saved.unwrap_or_default().lines() {
             if line.parse::<IpAddr>().is_ok() && nodes.iter().all(|node| node.host != line) {
-                let (host, tls) = (line.to_owned(), true);
+                let host = line.to_owned();
+                let tls = true;
                 nodes.push(GlobalAddress { host, port, tls });
             }
         }

@@ -138,7 +138,8 @@ fn fence_metadata(fence: &FenceState) -> BTreeMap<String, Option<Bytes>> {
 fn deferrable_from(view: &View, fence: &FenceState) -> Option<Checkpoint> {
     let stored = replica::fence_state(view).ok()?;
     let approved = stored.accepted_once || fence.accepted_once;
-    let (from, to) = (stored.checkpoint?, fence.checkpoint.as_ref()?);
+    let from = stored.checkpoint?;
+    let to = fence.checkpoint.as_ref()?;
     (!approved && from.epoch == to.epoch && to.covers(&from)).then_some(from)
 }
 

@@ -32,7 +32,9 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
             .accept_compressed(CompressionEncoding::Gzip)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     };
-    let (mut dumps, mut stats, mut clusters) = (client(), client(), client());
+    let mut dumps = client();
+    let mut stats = client();
+    let mut clusters = client();
     tokio::select! {
         end = serve::<XdsConfigRequest, _>(kds, |responses| dumps.stream_xds_configs(responses)) => end,
         end = serve::<StatsRequest, _>(kds, |responses| stats.stream_stats(responses)) => end,

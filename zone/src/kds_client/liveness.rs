@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn limit_doubles_only_for_node_that_recently_fell_silent() {
-        let (mut limits, now) = (SilenceLimits::default(), Instant::now());
+        let mut limits = SilenceLimits::default();
+        let now = Instant::now();
         let doubled = [(); 4].map(|()| {
             limits.record_silence("a", now);
             limits.get("a", now).as_secs()

@@ -159,7 +159,9 @@ impl ProxyCertificates {
         let chunk_size = proxies.len().div_ceil(workers).max(1);
         let mut jobs = JoinSet::new();
         for chunk in proxies.chunks(chunk_size) {
-            let (certificates, view, chunk) = (self.clone(), view.clone(), chunk.to_vec());
+            let certificates = self.clone();
+            let view = view.clone();
+            let chunk = chunk.to_vec();
             jobs.spawn_blocking(move || {
                 for id in &chunk {
                     certificates.identity(&view, id);

@@ -307,7 +307,8 @@ mod tests {
             ..ZoneFlags::default()
         };
         let identity = load_identity(&flags.resolve().unwrap(), clock::now()).unwrap();
-        let (files, renewed) = (identity.kuma_certificate.unwrap(), issue());
+        let files = identity.kuma_certificate.unwrap();
+        let renewed = issue();
         assert!(files.reload().unwrap());
         let chain = files.chain_pem();
         assert!(!chain.contains("KEY"), "{chain}");

@@ -335,7 +335,8 @@ impl ProxyAdmission {
         let Some(text) = submitted_text(metadata)? else {
             return Ok(None);
         };
-        let (text, id) = (text.to_owned(), id.clone());
+        let text = text.to_owned();
+        let id = id.clone();
         let redirection = metadata.and_then(AgentRedirection::from_metadata);
         let parsed = blocking_pool::run(text.len(), move || match redirection {
             Some(redirection) => parse_resource(&redirection.apply_to_submitted(&text, &id)?, &id),

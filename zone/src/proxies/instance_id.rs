@@ -97,10 +97,8 @@ mod tests {
             (("a", 0), ("", 0), false),
         ];
         for ((first, first_replaces), (second, second_replaces), expected) in rows {
-            let (first, second) = (
-                process(first, first_replaces),
-                process(second, second_replaces),
-            );
+            let first = process(first, first_replaces);
+            let second = process(second, second_replaces);
             assert_eq!(first.wins_over(&second), expected, "{first:?} {second:?}");
         }
     }

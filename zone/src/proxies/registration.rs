@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn resubmitting_same_dataplane_keeps_stored_one() {
-        let (original, edited) = ("10.0.0.1", "10.0.0.9");
+        let original = "10.0.0.1";
+        let edited = "10.0.0.9";
         let recorded = SubmittedDataplane::from_bytes(&submitted("a", 7).to_bytes());
         assert_eq!(recorded, submitted("a", 7));
         let unready = SubmittedDataplane {
@@ -172,7 +173,8 @@ mod tests {
 
     #[test]
     fn first_proxy_keeps_name_unless_replaced() {
-        let (first, second) = ("10.0.0.1", "10.0.0.2");
+        let first = "10.0.0.1";
+        let second = "10.0.0.2";
         let recorded = NameClaim {
             submitted: &submitted("a", 0),
             address: first,

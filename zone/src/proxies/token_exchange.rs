@@ -113,7 +113,8 @@ impl TokenExchange {
     pub(crate) fn layer(self: Arc<Self>, streams: Router, rejections: RejectionLog) -> Router {
         streams.layer(middleware::from_fn(
             move |mut request: Request, next: Next| {
-                let (this, rejections) = (Arc::clone(&self), rejections.clone());
+                let this = Arc::clone(&self);
+                let rejections = rejections.clone();
                 async move {
                     let presented = request.headers().get(AUTHORIZATION);
                     let presented = presented.and_then(|value| value.to_str().ok());

@@ -35,7 +35,8 @@ pub(crate) struct FailoverPortReconciler {
 impl FailoverPortReconciler {
     /// Runs until the store or the engine stops.
     pub(crate) async fn run(self, store: Store, status: ReconcileStatus) {
-        let (mut resolved, mut statuses) = (self.resolved.clone(), self.statuses.clone());
+        let mut resolved = self.resolved.clone();
+        let mut statuses = self.statuses.clone();
         let changed = Notify::new();
         let watching = async {
             loop {

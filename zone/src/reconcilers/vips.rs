@@ -140,7 +140,8 @@ mod tests {
             let state = [instance(), lease.to_resource([240, 1, 2, 3].into())];
             let zone = TestZone::new().await;
             zone.commit(state.map(create).into(), Some("a/1/3")).await;
-            let (reconciler, view) = (ZoneVipReconciler::default(), zone.store.view());
+            let reconciler = ZoneVipReconciler::default();
+            let view = zone.store.view();
             assert!(reconciler.reconcile(&view, start).is_empty());
             let plan = reconciler.reconcile(&view, start + GLOBAL_ALLOCATION_TIMEOUT);
             assert_eq!(plan.proposal.changes.len(), allocated, "{lingers}");
@@ -154,7 +155,8 @@ mod tests {
     async fn wait_for_global_is_not_restarted() {
         let zone = TestZone::new().await;
         zone.commit(vec![create(instance())], Some("a/1/3")).await;
-        let (reconciler, view) = (ZoneVipReconciler::default(), zone.store.view());
+        let reconciler = ZoneVipReconciler::default();
+        let view = zone.store.view();
         let start = Timestamp::UNIX_EPOCH;
         let plan = reconciler.reconcile(&view, start);
         assert!(plan.is_empty());

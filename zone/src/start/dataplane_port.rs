@@ -61,7 +61,8 @@ impl Components {
         if may_lack_state {
             // Also start grace periods for registrations recovered from the global, or imported
             // from Kuma.
-            let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
+            let admission = admission.clone();
+            let kds_client = self.kds_client.clone();
             tokio::spawn(shutdown.token().run_until_cancelled_owned(async move {
                 kds_client.wait_until_connected().await;
                 kds_client.wait_for_import().await;

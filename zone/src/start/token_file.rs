@@ -33,7 +33,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn wait_lasts_until_file_has_content() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, hour) = (dir.path().join("token"), Duration::from_secs(3600));
+        let path = dir.path().join("token");
+        let hour = Duration::from_secs(3600);
         assert!(check(&path, false).await.is_err());
         let mut waiting = pin!(check(&path, true));
         assert!(timeout(POLL_INTERVAL * 5, &mut waiting).await.is_err());

@@ -163,7 +163,8 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStat
 
 /// Writes the store's zone-only state to the file if it differs.
 pub(crate) fn save(view: &View, dir: &Path) {
-    let (path, resources) = (dir.join(FILE_NAME), resources_to_save(view));
+    let path = dir.join(FILE_NAME);
+    let resources = resources_to_save(view);
     let up_to_date = read(&path).is_ok_and(|saved| saved == resources);
     if !up_to_date && let Err(error) = write(&path, view, resources) {
         tracing::warn!(%error, "failed to save zone state file");

@@ -61,7 +61,8 @@ impl TrafficHealth {
         let mut problems = state.missing_counters.clone();
         problems.extend(state.failures.problems());
         problems.extend(state.activity.problems(state.now));
-        let (code, severity) = (ProblemCode::RateLimitUnavailable, Severity::Warning);
+        let code = ProblemCode::RateLimitUnavailable;
+        let severity = Severity::Warning;
         let reason = "recently got no answer from the zone about shared rate limits, so those requests followed `onError`. If the zone was running, check its load and the latency to it";
         problems.extend(state.unanswered.keys().map(|proxy| Problem {
             proxy: proxy.to_string(),
@@ -310,7 +311,8 @@ mod tests {
     #[test]
     fn label_edit_is_not_spec_change() {
         let before = crate::testing::resource("{type: Mesh, name: default}");
-        let (mut labeled, mut edited) = (before.clone(), before.clone());
+        let mut labeled = before.clone();
+        let mut edited = before.clone();
         labeled.labels.insert("team", "shop");
         edited.spec = bytes::Bytes::from_static(b"other");
         for (after, expected) in [(Some(labeled), false), (Some(edited), true), (None, true)] {

@@ -197,7 +197,8 @@ mod tests {
             }],
             ..ProxyTrafficReport::default()
         };
-        let (counters, mut text) = (TrafficCounters::new("east", 10), String::new());
+        let counters = TrafficCounters::new("east", 10);
+        let mut text = String::new();
         counters.lock().record(&gateway, report);
         counters.write_metrics(&mut text);
         let labels = r#"role="zone",zone="east",mesh="default",gateway_kind="Gateway",gateway="edge.infra",listener="443",route_kind="HTTPRoute",route="shop.web",rule="2",match="0",backend="a\"b""#;

@@ -36,7 +36,8 @@ pub(super) fn check_counts(report: &ProxyTrafficReport) -> Result<(), String> {
         let Some(counts) = &series.counts else {
             continue;
         };
-        let (requests, timed) = (sum(&counts.outcomes), sum(&counts.durations));
+        let requests = sum(&counts.outcomes);
+        let timed = sum(&counts.durations);
         total = total.saturating_add(requests);
         let reason = if total > MAX_REQUESTS {
             "has more requests than a proxy can serve"

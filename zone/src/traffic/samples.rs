@@ -111,7 +111,8 @@ impl Reservoir {
         let Some(oldest) = self.0.first_mut().filter(|sample| sample.first < cutoff) else {
             return;
         };
-        let (kept, all) = (oldest.last - cutoff + 1, oldest.last - oldest.first + 1);
+        let kept = oldest.last - cutoff + 1;
+        let all = oldest.last - oldest.first + 1;
         oldest.requests = oldest.requests.saturating_mul(kept).div_ceil(all);
         oldest.first = cutoff;
         if oldest.chosen.time < cutoff {

@@ -95,7 +95,8 @@ impl ProxyTrafficService {
                     features.telemetry.traffic_format == TrafficFormat::Samples
                 })
             {
-                let (now, rng) = (self.counters.uptime().as_secs(), &mut rand::rng());
+                let now = self.counters.uptime().as_secs();
+                let rng = &mut rand::rng();
                 self.counters
                     .samples()
                     .record(gateway, &id, &mut report.series, now, rng);

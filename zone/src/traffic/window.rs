@@ -51,7 +51,8 @@ impl RequestResults {
 
 /// Returns whether `count` exceeds an even split with `rest` by two standard deviations.
 fn is_clear_majority(count: u64, rest: u64) -> bool {
-    let (count, rest) = (count as f64, rest as f64);
+    let count = count as f64;
+    let rest = rest as f64;
     count - rest > 2.0 * (count + rest).sqrt()
 }
 
@@ -95,7 +96,8 @@ impl FailureWindow {
     }
 
     fn detect_failure(&mut self, now: u64) {
-        let (mut sum, mut failing_samples) = (RequestResults::default(), 0);
+        let mut sum = RequestResults::default();
+        let mut failing_samples = 0;
         let start = self.samples.iter().position(|(second, results)| {
             sum.add(results);
             failing_samples += u64::from(results.failed() > results.succeeded);

@@ -130,7 +130,8 @@ impl ListenerEdge {
         table: &str,
         report: &mut Diagnostics,
     ) -> Vec<AttachedPolicy> {
-        let (mut rules, mut needed) = (BTreeMap::new(), Vec::new());
+        let mut rules = BTreeMap::new();
+        let mut needed = Vec::new();
         for route in matches {
             let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
                 let of_rule = policies_of(route.id.rule);
@@ -281,7 +282,8 @@ impl Fault {
         if self.cause == Cause::Pending {
             return;
         }
-        let (policy, message) = (&self.source.resource, &self.message);
+        let policy = &self.source.resource;
+        let message = &self.message;
         let rule = route.field.split(".matches").next().unwrap_or_default();
         report.error(
             DiagnosticLocation {

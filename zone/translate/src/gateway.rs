@@ -296,7 +296,8 @@ impl Translator {
     ) -> (Vec<ir::Listener>, BTreeMap<ir::SecretName, ir::Secret>) {
         let ports = listener::ports(view, report);
         self.certificates.mark_unused();
-        let (mut listeners, mut secrets) = (Vec::new(), BTreeMap::new());
+        let mut listeners = Vec::new();
+        let mut secrets = BTreeMap::new();
         if let Some(gateway) = gateway {
             for port in &ports {
                 let context = PortContext {

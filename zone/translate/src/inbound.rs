@@ -37,7 +37,8 @@ impl SidecarTranslator<'_> {
         host: &[IpAddr],
         report: &mut Diagnostics,
     ) -> ir::Inbound {
-        let (view, workload) = (self.view, inbound.workload);
+        let view = self.view;
+        let workload = inbound.workload;
         let matched = &view.matched_for_inbound(inbound.port);
         let context = InboundContext {
             view,

@@ -32,10 +32,8 @@ pub struct SidecarTranslator<'a> {
 impl<'a> SidecarTranslator<'a> {
     /// Translates the shared settings, and reports their problems.
     pub fn new(view: &'a SidecarView, host: ProxyHost<'a>, report: &mut Diagnostics) -> Self {
-        let (proxy, tag_sets) = (
-            TelemetryProxy::of_sidecar(view, host),
-            view.proxy.tag_sets(),
-        );
+        let proxy = TelemetryProxy::of_sidecar(view, host);
+        let tag_sets = view.proxy.tag_sets();
         Self {
             view,
             tracing: SidecarTracing::new(view, &proxy, report),
@@ -48,7 +46,8 @@ impl<'a> SidecarTranslator<'a> {
 
     /// Translates all inbounds and outbounds, for a host whose addresses are unknown.
     pub fn translate(self, host_has_ipv6: bool, report: &mut Diagnostics) -> ir::Sidecar {
-        let (own_ips, mut outbounds) = (self.view.proxy.own_ips(), Vec::new());
+        let own_ips = self.view.proxy.own_ips();
+        let mut outbounds = Vec::new();
         for key in OutboundKey::all(self.view, report) {
             if !matches!(key, OutboundKey::Address(address) if own_ips.contains(&address.ip())) {
                 key.for_each_listener(self.view, host_has_ipv6, |outbound| {

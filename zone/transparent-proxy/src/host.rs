@@ -77,7 +77,8 @@ pub struct Route {
 impl HostInfo {
     /// Inspects the current host. Anything that cannot be read is treated as absent.
     pub fn detect() -> Self {
-        let (rules, networks) = (list_firewall_rules(), Self::detect_networks());
+        let rules = list_firewall_rules();
+        let networks = Self::detect_networks();
         Self {
             has_kuma_rules: contains_kuma_rules(&rules),
             has_firewall: drops_by_default(&rules),

@@ -194,7 +194,8 @@ fn parse_range<N: FromStr + PartialOrd + Copy>(text: &str) -> Option<(N, N)> {
         }
     };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let (first, last) = (number(first)?, number(last)?);
+    let first = number(first)?;
+    let last = number(last)?;
     (first <= last).then_some((first, last))
 }
 

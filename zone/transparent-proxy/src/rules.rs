@@ -351,7 +351,8 @@ impl RedirectConfig {
         // VIPs are reachable only through the sidecar, so port exclusions do not apply to them.
         if !self.exclusions.outbound_ports.is_empty() {
             rules.extend(self.vip_cidrs.iter().map(|cidr| {
-                let (family, port) = (family(cidr), self.outbound_port);
+                let family = family(cidr);
+                let port = self.outbound_port;
                 format!("{family} daddr {cidr} meta l4proto tcp redirect to :{port}")
             }));
         }

@@ -118,7 +118,8 @@ impl Session {
                 continue;
             };
             if nonce < response.nonce {
-                let (name, version) = (resource.shared_name(), resource.version.shared());
+                let name = resource.shared_name();
+                let version = resource.version.shared();
                 self.warming.mark_warm(name, version);
             }
         }

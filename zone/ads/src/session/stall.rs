@@ -72,7 +72,8 @@ impl Session {
         } else {
             0
         };
-        let (stall, position) = (&mut self.stall, pending.then_some(position));
+        let stall = &mut self.stall;
+        let position = pending.then_some(position);
         if stall.position != position {
             stall.position = position;
             stall.waited = Duration::ZERO;

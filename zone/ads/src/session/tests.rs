@@ -53,7 +53,8 @@ fn arcs<'a>(names: &'a [&'a str]) -> impl Iterator<Item = Arc<str>> + 'a {
 /// Builds an EDS cluster. Different `content` gives a different version.
 pub(super) fn cluster(name: &str, content: &str) -> TypedResource {
     let kind = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
-    let (owned_name, alt) = (name.to_owned(), content.to_owned());
+    let owned_name = name.to_owned();
+    let alt = content.to_owned();
     typed(
         name,
         &Cluster {
@@ -68,7 +69,8 @@ pub(super) fn cluster(name: &str, content: &str) -> TypedResource {
 /// Builds a cluster that is only warm once Envoy ACKs it.
 pub(super) fn slow_cluster(name: &str, content: &str) -> TypedResource {
     let kind = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
-    let (owned_name, alt) = (name.to_owned(), content.to_owned());
+    let owned_name = name.to_owned();
+    let alt = content.to_owned();
     typed(
         name,
         &Cluster {
@@ -91,7 +93,8 @@ pub(super) fn endpoints(name: &str) -> TypedResource {
 }
 
 pub(super) fn listener(name: &str, content: &str, routes: &[&str]) -> TypedResource {
-    let (owned_name, prefix) = (name.to_owned(), content.to_owned());
+    let owned_name = name.to_owned();
+    let prefix = content.to_owned();
     let (type_url, resource) = typed(
         name,
         &Listener {

@@ -82,7 +82,8 @@ impl Session {
             self.timers.retried_on_change = false;
         } else if self.timers.retry_timer.is_none() {
             self.timers.last_timer_id += 1;
-            let (number, attempts) = (self.timers.last_timer_id, self.timers.attempts);
+            let number = self.timers.last_timer_id;
+            let attempts = self.timers.attempts;
             self.timers.retry_timer = Some(number);
             out.push(SessionAction::SetTimer(Timer::Retry { number, attempts }));
         }

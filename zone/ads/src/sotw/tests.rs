@@ -211,7 +211,8 @@ fn apply_responses(snapshot: &mut XdsSnapshot, responses: &[DiscoveryResponse]) 
 fn recorded_envoy_starts_and_applies_changes() {
     let recorded = recording("gateway-start-and-changes.jsonl", 3);
     let (requests, responses) = split(&recorded);
-    let (mut requests, blue) = (requests.into_iter(), ["blue-8f8e5d52988752a6"]);
+    let mut requests = requests.into_iter();
+    let blue = ["blue-8f8e5d52988752a6"];
     let mut next = || requests.next().expect("recording has another request");
     let mut snapshot = XdsSnapshot::new();
     apply_responses(&mut snapshot, &responses[..5]);
@@ -389,10 +390,8 @@ fn rejected_set_is_resent_with_one_suspect_at_a_time() {
     server.desired(1, &snapshot_of(std::slice::from_ref(&good)));
     server.request(subscribe_request(TypeUrl::Cluster, &[]));
     server.ack(TypeUrl::Cluster, &[]);
-    let (bad, fine) = (
-        typed_resource(TypeUrl::Cluster, "bad", ""),
-        typed_resource(TypeUrl::Cluster, "fine", ""),
-    );
+    let bad = typed_resource(TypeUrl::Cluster, "bad", "");
+    let fine = typed_resource(TypeUrl::Cluster, "fine", "");
     assert_eq!(
         server.desired(2, &snapshot_of(&[good.clone(), bad, fine.clone()])),
         ["Cluster+bad+fine+good"]

@@ -98,10 +98,8 @@ impl Fixture {
     /// Starts the fixture with an Envoy that waits for its first configuration.
     pub(crate) async fn unconfigured(address: Ipv4Addr, api: &str) -> Self {
         let binary = torii_testing::envoy();
-        let (blue, green) = (
-            EchoServer::start((address, 0), "blue").await.address,
-            EchoServer::start((address, 0), "green").await.address,
-        );
+        let blue = EchoServer::start((address, 0), "blue").await.address;
+        let green = EchoServer::start((address, 0), "green").await.address;
         let listener = tokio::net::TcpListener::bind((address, 0))
             .await
             .expect("failed to bind");
@@ -109,7 +107,8 @@ impl Fixture {
         let proxy = Arc::new(SingleProxyAdmission {
             desired: Mutex::new(watch::Sender::new(None)),
         });
-        let (status_table, stop) = (ProxyStatusTable::new(), CancellationToken::new());
+        let status_table = ProxyStatusTable::new();
+        let stop = CancellationToken::new();
         let ads = AdsServer::new(
             Arc::clone(&proxy),
             status_table.clone(),
@@ -125,7 +124,8 @@ impl Fixture {
                 ),
         );
         let port = || SocketAddr::from((address, process::free_port(address)));
-        let (gateway, second) = (port(), port());
+        let gateway = port();
+        let second = port();
         let envoy = process::start_envoy(&binary, server, api);
         Self {
             proxy,
@@ -247,8 +247,10 @@ impl Load {
     }
 
     pub(crate) fn for_host(addr: SocketAddr, host: &'static str) -> Self {
-        let (count, stop) = (Arc::new(AtomicUsize::new(0)), CancellationToken::new());
-        let (counter, stopped) = (Arc::clone(&count), stop.clone());
+        let count = Arc::new(AtomicUsize::new(0));
+        let stop = CancellationToken::new();
+        let counter = Arc::clone(&count);
+        let stopped = stop.clone();
         let responses = tokio::spawn(async move {
             let mut client = Client::connect(addr).await.expect("failed to connect");
             let mut responses = Vec::new();

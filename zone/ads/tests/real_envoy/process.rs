@@ -41,7 +41,8 @@ pub(crate) fn free_port(address: Ipv4Addr) -> u16 {
 }
 
 fn bootstrap_yaml(server: SocketAddr, api: &str) -> String {
-    let (address, port) = (server.ip(), server.port());
+    let address = server.ip();
+    let port = server.port();
     format!(
         r#"
 node: {{ id: default.gateway, cluster: gateway }}

@@ -134,7 +134,8 @@ fn to_scoped(
 
 async fn check_host_moves(address: Ipv4Addr, api: &str) {
     let mut fixture = Fixture::start(address, api).await;
-    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    let mut tables = ScopedRouteTables::default();
+    let mut listeners = ScopedListeners::default();
     let mut fixed = vec![runtime(), listener("edge", fixture.gateway, "edge:*")];
     fixed.extend(fixture.backend("blue"));
     let common = ("*.example.com", "0", "blue");

@@ -63,11 +63,13 @@ fn outbounds(
     services: [(&str, SocketAddr); 2],
 ) -> Vec<TypedResource> {
     let outbound = |addr: SocketAddr, service: &str| {
-        let (address, port) = (addr.ip(), addr.port());
+        let address = addr.ip();
+        let port = addr.port();
         format!("{{address: {address}, port: {port}, tags: {{kuma.io/service: {service}}}}}")
     };
     let services = services.map(|(name, addr)| {
-        let (address, port) = (addr.ip(), addr.port());
+        let address = addr.ip();
+        let port = addr.port();
         format!(
             "---\ntype: Dataplane\nmesh: default\nname: {name}\nnetworking: {{address: {address}, inbound: [{{port: {port}, tags: \
              {{kuma.io/service: {name}, kuma.io/protocol: {protocol}}}}}]}}\n"

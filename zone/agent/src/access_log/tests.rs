@@ -43,7 +43,8 @@ async fn lines_are_forwarded_in_order_by_address() {
     let mut envoy = open_pipe(&logs);
     let text = format!("{to_one};a;1\nno address\n{to_two};b\n{to_one};c\n");
     envoy.write_all(text.as_bytes()).await.unwrap();
-    let (mut at_one, mut at_two) = (accept(&one).await, accept(&two).await);
+    let mut at_one = accept(&one).await;
+    let mut at_two = accept(&two).await;
     assert_eq!(next_line(&mut at_one).await.as_deref(), Some("a;1"));
     assert_eq!(next_line(&mut at_one).await.as_deref(), Some("c"));
     assert_eq!(next_line(&mut at_two).await.as_deref(), Some("b"));

@@ -161,7 +161,8 @@ async fn https_probe_accepts_any_certificate() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let router = Router::new().route("/health", get(async || StatusCode::NO_CONTENT));
-    let (stop, options) = (CancellationToken::new(), ServeOptions::new("test"));
+    let stop = CancellationToken::new();
+    let options = ServeOptions::new("test");
     tokio::spawn(serve_tls(listener, tls, router, stop, options));
     assert_eq!(run(format!("https/{port}/health"), DEFAULT_HOST).await, 204);
 }

@@ -83,7 +83,8 @@ async fn table_tracks_envoy_and_survives_its_exit() {
         assert!(updated.unwrap().is_ok());
     };
     wait_for(500).await;
-    let (socket, etag) = (path("names.sock"), HeaderValue::from_static("one"));
+    let socket = path("names.sock");
+    let etag = HeaderValue::from_static("one");
     assert!(fetch_table(&socket, Some(&etag)).await.unwrap().is_none());
 
     names.push("new.mesh");
@@ -134,7 +135,8 @@ async fn refresh_requests_share_polls_at_limited_rate() {
             );
         }
     }
-    let (polls, elapsed) = (polls.load(Ordering::SeqCst), started.elapsed());
+    let polls = polls.load(Ordering::SeqCst);
+    let elapsed = started.elapsed();
     assert!(polls <= 2 * ROUNDS, "{polls} polls");
     assert!(elapsed >= MIN_POLL_INTERVAL * ROUNDS, "{elapsed:?}");
     assert!(elapsed < POLL_INTERVAL * ROUNDS, "{elapsed:?}");
@@ -146,7 +148,8 @@ async fn first_table_is_held_back_until_proxy_is_ready() {
     let socket = dir.path().join("names.sock");
     count_polls(&socket);
     let (sender, mut tables) = watch::channel(None);
-    let ((fetched_tx, fetched), (ready_tx, ready)) = (oneshot::channel(), oneshot::channel());
+    let (fetched_tx, fetched) = oneshot::channel();
+    let (ready_tx, ready) = oneshot::channel();
     tokio::spawn(watch_dns_table(socket, sender, mpsc::channel(1).1, async {
         fetched_tx.send(()).unwrap();
         ready.await.unwrap()

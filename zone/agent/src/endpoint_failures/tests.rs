@@ -116,7 +116,8 @@ fn new_cluster_failures_are_skipped_when_successes_are_unreported() {
     // The first of the two endpoints has served a request.
     let page = |failed| {
         let mut page = page(DB, &[(1, failed, false), (2, failed, false)]);
-        let (name, value) = ("rq_total".to_owned(), "1".to_owned());
+        let name = "rq_total".to_owned();
+        let value = "1".to_owned();
         let first = &mut page.cluster_statuses[0].host_statuses[0];
         first.stats.push(HostCounter { name, value });
         page

@@ -74,7 +74,8 @@ fn credentials(attributes: &AttributeContext) -> Option<(String, Vec<u8>)> {
     let (scheme, encoded) = headers.get(AUTHORIZATION)?.split_once(' ')?;
     let decoded = STANDARD.decode(encoded.trim()).ok()?;
     let mut parts = decoded.splitn(2, |byte| *byte == b':');
-    let (user, password) = (str::from_utf8(parts.next()?).ok()?, parts.next()?);
+    let user = str::from_utf8(parts.next()?).ok()?;
+    let password = parts.next()?;
     scheme
         .eq_ignore_ascii_case("basic")
         .then(|| (user.to_owned(), password.to_vec()))

@@ -138,7 +138,8 @@ impl PasswordChecker {
         users: &[(&str, &str)],
         attempt: Attempt<'_>,
     ) -> Result<watch::Receiver<Option<Verdict>>, Verdict> {
-        let (client, user) = (attempt.client.as_bytes(), attempt.user.as_bytes());
+        let client = attempt.client.as_bytes();
+        let user = attempt.user.as_bytes();
         let (hash, is_known_user) = self.hash_of(users, attempt.user).ok_or(Verdict::Invalid)?;
         // With the address, because a remembered password could be guessed without waiting for bcrypt.
         let account = self.digest([client, user, hash.as_bytes(), &[u8::from(is_known_user)]]);

@@ -62,8 +62,10 @@ impl<'a> TrafficEntry<'a> {
     /// Parses a line, including its newline.
     pub(super) fn parse(line: &'a str) -> Option<Self> {
         let mut fields = line.strip_suffix('\n')?.splitn(4, '\t');
-        let (status, duration) = (fields.next()?, fields.next()?);
-        let (details, rest) = (fields.next()?, fields.next()?);
+        let status = fields.next()?;
+        let duration = fields.next()?;
+        let details = fields.next()?;
+        let rest = fields.next()?;
         let (series, rest) = match rest.match_indices('\t').nth(2) {
             Some((end, _)) => (&rest[..end], &rest[end + 1..]),
             None => (rest, ""),

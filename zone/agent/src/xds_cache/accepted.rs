@@ -247,7 +247,8 @@ impl AcceptedConfig {
     /// Returns whether Envoy has just rejected a listener that the saved version can stand in for.
     pub(super) fn record_request(&mut self, request: &DeltaDiscoveryRequest) -> bool {
         let state = self.types.entry(request.type_url.clone()).or_default();
-        let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+        let mut accepted = Vec::new();
+        let mut rejected = Vec::new();
         state.is_requested = true;
         if !std::mem::replace(&mut state.is_requested_on_stream, true) {
             // The previous stream may have ended between a response and its ACK.
@@ -312,7 +313,8 @@ impl AcceptedConfig {
         };
         let is_final = self.source == Source::Disk || (rejected.len() == 1 && !is_listener);
         for resource in &rejected {
-            let (name, error) = (resource.name.clone(), status.message.clone());
+            let name = resource.name.clone();
+            let error = status.message.clone();
             state.errors.insert(
                 name.clone(),
                 Rejection {

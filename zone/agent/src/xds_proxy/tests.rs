@@ -12,7 +12,8 @@ use super::*;
 
 /// Starts a proxy with its socket `s`, CA file `ca` and token file `t` in `dir`.
 async fn open_proxy(dir: &Path, zone: &str, ca_pem: &str) -> XdsProxy {
-    let (ca, token) = (dir.join("ca"), dir.join("t"));
+    let ca = dir.join("ca");
+    let token = dir.join("t");
     std::fs::write(&ca, ca_pem).unwrap();
     std::fs::write(&token, "xx.yy.zz").unwrap();
     let credentials = ZoneCredentials::read(&ca, Some(&token)).await.unwrap();
@@ -44,7 +45,8 @@ async fn open_stream(socket: &Path) -> Response<Incoming> {
 async fn each_stream_uses_current_token() {
     let zone = StubServer::https(&[StubReply::respond(200, "welcome")]).await;
     let dir = tempfile::tempdir().unwrap();
-    let (socket, token) = (dir.path().join("s"), dir.path().join("t"));
+    let socket = dir.path().join("s");
+    let token = dir.path().join("t");
     let proxy = open_proxy(dir.path(), &zone.url(), &zone.ca_pem).await;
 
     // While a token is being rewritten, the file is first empty and then incomplete.
@@ -74,13 +76,12 @@ async fn each_stream_uses_current_token() {
 #[tokio::test]
 async fn each_stream_uses_last_valid_ca() {
     let replies = [StubReply::respond(200, "welcome")];
-    let (other, zone) = (
-        StubServer::https(&replies).await,
-        StubServer::https(&replies).await,
-    );
+    let other = StubServer::https(&replies).await;
+    let zone = StubServer::https(&replies).await;
     let dir = tempfile::tempdir().unwrap();
     let _proxy = open_proxy(dir.path(), &zone.url(), &other.ca_pem).await;
-    let (old, new) = (other.ca_pem.as_str(), zone.ca_pem.as_str());
+    let old = other.ca_pem.as_str();
+    let new = zone.ca_pem.as_str();
     for (step, (text, is_trusted)) in [
         (old, false),
         (new, true),

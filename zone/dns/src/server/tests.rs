@@ -251,7 +251,8 @@ async fn table_updates_apply_while_running() {
 async fn unknown_mesh_hostname_is_answered_from_refreshed_table() {
     let mut fixture = start_server(Vec::new()).await;
     for (name, over_tcp) in [("udp.mesh", false), ("tcp.mesh", true)] {
-        let (port, query) = (fixture.port, build_query(name));
+        let port = fixture.port;
+        let query = build_query(name);
         let client = async {
             if over_tcp {
                 query_tcp(port, &query).await

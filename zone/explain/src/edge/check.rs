@@ -91,7 +91,8 @@ impl PolicyCheck<'_> {
         headers: &Headers,
         traces: &mut Vec<PolicyTrace>,
     ) -> Option<LocalReply> {
-        let (mut answer, mut cors_edits) = (None, Vec::new());
+        let mut answer = None;
+        let mut cors_edits = Vec::new();
         for node in nodes {
             let policy = node
                 .source()

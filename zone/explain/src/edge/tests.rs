@@ -100,7 +100,8 @@ fn outcome_names_policy_that_denies() {
     let all = &[OFFICE, JWT, ADMINS][..];
     let office = "403 AuthorizationPolicy office.ns";
     let jwt = "401 AuthenticationPolicy jwt.ns";
-    let (trusted, forwarded) = (&[OFFICE, BALANCER][..], "forwarded /shop");
+    let trusted = &[OFFICE, BALANCER][..];
+    let forwarded = "forwarded /shop";
     for (policies, request, expected) in [
         (all, "/shop | from 198.51.100.1", office),
         (all, "/shop | from ::ffff:192.0.2.66", office),

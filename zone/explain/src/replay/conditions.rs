@@ -96,7 +96,8 @@ impl<'a> RouteMatcher<'a> {
         route: &'a Route,
         located: &Located<'_>,
     ) -> Option<Vec<Condition<'a>>> {
-        let (matcher, headers) = (&route.matcher, &located.headers);
+        let matcher = &route.matcher;
+        let headers = &located.headers;
         let may_be_preflight = || headers.method == "OPTIONS" && route.cors().is_some();
         let has_method = matcher.method.is_none_or(|method| method == headers.method);
         if !(has_method || may_be_preflight()) || !self.has_path(route, &headers.path) {
@@ -104,7 +105,8 @@ impl<'a> RouteMatcher<'a> {
         }
         let mut open = Vec::new();
         for header in &matcher.headers {
-            let (name, value) = (header.name.to_ascii_lowercase(), &header.value);
+            let name = header.name.to_ascii_lowercase();
+            let value = &header.value;
             match &headers.values(&name)[..] {
                 [] => open.push(Condition {
                     kind: HEADER,

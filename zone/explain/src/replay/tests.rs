@@ -34,7 +34,8 @@ fn route(rules: &[&str]) -> String {
 
 /// Replays a request for `/a/1` that matched rule `rule` of `before`, after `change` is applied.
 fn replayed(before: &str, rule: usize, change: &str) -> String {
-    let (mut index, mut translator) = (Index::new(""), Translator::default());
+    let mut index = Index::new("");
+    let mut translator = Translator::default();
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
@@ -47,7 +48,8 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
             .gateway
     };
     translate(&BASE);
-    let (before, after) = (translate(&[before]), translate(&[change]));
+    let before = translate(&[before]);
+    let after = translate(&[change]);
     let name = format!("MeshGatewayRoute/default/shop/rule/{rule}/match/0");
     let sample = Sample {
         port: 80,
@@ -63,7 +65,8 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
     let lines = result.groups.iter().map(|group| {
         let change = &group.change;
         let breaking = if change.breaking { "breaking" } else { "" };
-        let (differences, depends_on) = (change.differences.join("+"), change.depends_on.join("+"));
+        let differences = change.differences.join("+");
+        let depends_on = change.depends_on.join("+");
         let mut parts = vec![&*change.after, &differences, &depends_on, breaking];
         parts.retain(|part| !part.is_empty());
         parts.join("; ")

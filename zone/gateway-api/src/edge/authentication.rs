@@ -105,7 +105,8 @@ impl PolicyReader<'_, '_> {
         field: &str,
         request: &IssuerRequest,
     ) -> Result<IssuerMetadata, ApiFailure> {
-        let (name, issuer) = (request.name(), &request.issuer);
+        let name = request.name();
+        let issuer = &request.issuer;
         self.reader.depend_on("IssuerMetadata", &name);
         let Some(found) = self
             .reader

@@ -17,10 +17,8 @@ impl PolicyReader<'_, '_> {
         spec: spec::ClientTrafficPolicy,
     ) -> Result<ResolvedClientTraffic, ApiFailure> {
         let certificate = spec.client_certificate.unwrap_or_default();
-        let (headers, tls) = (
-            spec.headers.unwrap_or_default(),
-            spec.tls.unwrap_or_default(),
-        );
+        let headers = spec.headers.unwrap_or_default();
+        let tls = spec.tls.unwrap_or_default();
         let version = |version| match version {
             spec::TlsVersion::Tls12 => ir::TlsVersion::Tls12,
             spec::TlsVersion::Tls13 => ir::TlsVersion::Tls13,

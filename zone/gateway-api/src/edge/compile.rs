@@ -168,7 +168,8 @@ impl<'b> PolicyReader<'_, 'b> {
         name: &str,
         parse: impl FnOnce(&'b BTreeMap<String, String>) -> Result<T, String>,
     ) -> Result<T, ApiFailure> {
-        let (name, objects) = (self.name(name), self.reader.objects);
+        let name = self.name(name);
+        let objects = self.reader.objects;
         self.reader.depend_on("OpaqueSecret", &name);
         match objects.opaque_secrets.written_with(&name, self.meta) {
             Some(found) => parse(&found.spec.data).map_err(|cause| {
@@ -216,7 +217,8 @@ impl<'b> PolicyReader<'_, 'b> {
         let Some(reference @ KeyRef { name, .. }) = &body.config_map_ref else {
             return Ok(body.inline.as_deref().unwrap_or_default().into());
         };
-        let (field, name) = (format!("{field}.configMapRef"), self.name(name));
+        let field = format!("{field}.configMapRef");
+        let name = self.name(name);
         self.reader.depend_on("ConfigMapData", &name);
         match self
             .reader
@@ -313,7 +315,8 @@ impl<'b> PolicyReader<'_, 'b> {
 
     /// A missing page must not end maintenance mode, so it is only left out.
     fn error_pages(&mut self, spec: &spec::ErrorPagePolicy) -> ir::ErrorPages {
-        let (mut pages, mut failures) = (Vec::new(), Vec::new());
+        let mut pages = Vec::new();
+        let mut failures = Vec::new();
         for (index, page) in spec.pages.iter().enumerate() {
             match self.body(
                 &format!("pages[{index}].body"),

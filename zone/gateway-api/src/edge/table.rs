@@ -134,7 +134,8 @@ impl EdgePolicyTable {
         key: &ResourceKey,
         mut new: Option<CheckedEdgePolicy>,
     ) -> Option<BTreeSet<ResourceKey>> {
-        let (old, mut targets) = (self.by_key.remove(key), BTreeSet::new());
+        let old = self.by_key.remove(key);
+        let mut targets = BTreeSet::new();
         let mut is_same = false;
         if let Some(old) = old {
             self.with_exemptions.remove(key);
@@ -245,7 +246,8 @@ impl EdgePolicyTable {
         policy: &CheckedEdgePolicy,
         target: &EdgeTarget,
     ) -> Option<ApiFailure> {
-        let (resolved, key) = (&policy.resolved, policy.stored_key(target));
+        let resolved = &policy.resolved;
+        let key = policy.stored_key(target);
         let conflicting = self.targeting(&key).filter(|(other, other_target)| {
             let [mine, theirs] = [target, other_target]
                 .map(|each| (&each.reference.section_name, &each.reference.tags));

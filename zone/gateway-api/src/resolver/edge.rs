@@ -219,7 +219,8 @@ impl GatewayResolver {
         }));
         let mut others = Vec::new();
         for target in &policy.targets {
-            let (reference, key) = (&target.reference, policy.stored_key(target));
+            let reference = &target.reference;
+            let key = policy.stored_key(target);
             let mut report = |gateway: String, failure: Option<ApiFailure>| {
                 others.push(ParentStatus {
                     parent_ref: target_ancestor(policy, target),

@@ -115,7 +115,8 @@ impl GatewayResolver {
         for (policy, target) in
             targets().filter(|(policy, target)| self.kuma.is_found(policy, target))
         {
-            let (key, tags) = (&target.key, &target.reference.tags);
+            let key = &target.key;
+            let tags = &target.reference.tags;
             let attached = AttachedPolicy {
                 policy: policy.resolved.clone(),
                 level: match key.kind.as_str() {

@@ -127,7 +127,8 @@ impl GatewayResolver {
         let mut reader = ObjectReader::new(&self.objects);
         let mut attachments = attach(route, &self.parents, &mut reader);
         let closed = budget::detach(key, &mut attachments, &self.objects.budgets);
-        let (mut passes_through, mut gateways) = (BTreeMap::new(), BTreeSet::new());
+        let mut passes_through = BTreeMap::new();
+        let mut gateways = BTreeSet::new();
         for attachment in &attachments {
             for listener in attachment.listeners.iter().flatten() {
                 let key = (attachment.parent.key.clone(), listener.name.clone());
@@ -167,7 +168,8 @@ impl GatewayResolver {
             backends.usage = BackendUse::Tcp;
             CheckedRules::new(route, &mut backends)
         });
-        let (used, references) = (backends.used, references(&failures, &backends.remote));
+        let used = backends.used;
+        let references = references(&failures, &backends.remote);
         self.route_inputs.set_shared(key, reader.inputs);
 
         let is_accepted = !rules.is_invalid(&route.spec.rules);

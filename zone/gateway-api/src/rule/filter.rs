@@ -28,7 +28,8 @@ pub(super) fn add_to_rule(
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
-    let (mut policies, mut set_host) = (Vec::new(), None);
+    let mut policies = Vec::new();
+    let mut set_host = None;
     for (index, filter) in filters.iter().enumerate() {
         let field = format!("{field}.filters[{index}]");
         let is_first_of = |types: &[&str]| {

@@ -371,7 +371,8 @@ fn port_that_needs_tls_is_unsupported_until_it_has_policy() {
 
 #[test]
 fn routes_with_equal_statuses_share_one_copy() {
-    let (mut zone, other) = (zone(), "HTTPRoute sales/other");
+    let mut zone = zone();
+    let other = "HTTPRoute sales/other";
     let spec = route_to("{name: shop, port: 80}");
     zone.put(ROUTE, &spec).put(other, &spec);
     assert!(std::ptr::eq(zone.status(ROUTE), zone.status(other)));

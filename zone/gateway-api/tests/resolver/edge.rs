@@ -155,7 +155,8 @@ fn accepted_condition_gives_cause() {
             "only an administrator",
         ),
     ] {
-        let (mut zone, id) = (zone(), format!("AuthenticationPolicy infra/new 2 {flags}"));
+        let mut zone = zone();
+        let id = format!("AuthenticationPolicy infra/new 2 {flags}");
         zone.put(&id, &format!("targetRefs: [{{{target}}}]\n{spec}"))
             .put(
                 "AuthenticationPolicy infra/old 1",
@@ -194,7 +195,8 @@ fn policy_reaches_only_objects_of_its_namespace_and_origin() {
 
 #[test]
 fn rule_is_never_served_without_policy_of_its_extension_ref() {
-    let (mut zone, policy) = (zone(), "BodyLimitPolicy infra/small");
+    let mut zone = zone();
+    let policy = "BodyLimitPolicy infra/small";
     zone.put(ROUTE, &route("{type: ExtensionRef, extensionRef: {group: torii.io, kind: BodyLimitPolicy, name: small}}"));
     assert!(zone.route().rules[0].is_invalid && !zone.condition(ROUTE, RESOLVED_REFS).holds());
     zone.put(policy, "maxRequestSize: 1Ki");
@@ -206,7 +208,8 @@ fn rule_is_never_served_without_policy_of_its_extension_ref() {
 
 #[test]
 fn authorization_service_of_another_namespace_needs_grant() {
-    let (mut zone, policy) = (zone(), "AuthorizationPolicy infra/ask");
+    let mut zone = zone();
+    let policy = "AuthorizationPolicy infra/ask";
     let backend = "backendRef: {name: ask, namespace: auth, port: 80}";
     zone.put("BackendService auth/ask", "ports: [{port: 80}]")
         .put(

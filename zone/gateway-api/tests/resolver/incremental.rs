@@ -243,7 +243,8 @@ fn history(first: Vec<Resource>, second: Vec<Resource>) -> impl Strategy<Value =
 }
 
 fn compare_with_new_resolver(steps: &[Step]) -> Result<(), TestCaseError> {
-    let (mut resolver, mut stored) = (GatewayResolver::default(), BTreeMap::new());
+    let mut resolver = GatewayResolver::default();
+    let mut stored = BTreeMap::new();
     for (resource, is_stored, ends_batch) in steps {
         let current = is_stored.then(|| std::sync::Arc::new(resource.clone()));
         resolver.put(&resource.key, current.as_ref(), None).unwrap();

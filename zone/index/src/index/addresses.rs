@@ -130,7 +130,8 @@ impl AddressTable {
 
     fn put(&mut self, claim: &AddressClaim, present: bool) {
         let claim = Arc::new(claim.clone());
-        let (address, service) = (claim.address, &claim.target.service);
+        let address = claim.address;
+        let service = &claim.target.service;
         set_claim(&mut self.by_address, address, &claim, present);
         set_claim(&mut self.by_service, service.clone(), &claim, present);
         let mut claims = self.by_address.get(&address).into_iter().flatten();

@@ -98,7 +98,8 @@ impl Index {
         }
         let mesh = self.meshes.entry(name.clone());
         let mesh = mesh.or_insert_with(|| MeshIndex::new(name, &self.context));
-        let (cross_mesh_version, had_proxies) = (mesh.cross_mesh_version(), mesh.has_proxies());
+        let cross_mesh_version = mesh.cross_mesh_version();
+        let had_proxies = mesh.has_proxies();
         let last_known_good = resource
             .zip(self.last_known_good.get(key))
             .map(|(now, spec)| Resource {
@@ -261,7 +262,8 @@ impl Index {
         for (mesh, service) in ingress::changed_services(&before.remotes, &now.remotes) {
             let remote_service =
                 |routes: &'_ IngressRoutes| routes.remotes.get(mesh)?.get(service).cloned();
-            let (last, next) = (remote_service(&before), remote_service(now));
+            let last = remote_service(&before);
+            let next = remote_service(now);
             if tag_sets_differ(last.as_deref(), next.as_deref()) {
                 self.hostnames
                     .invalidate(HostnameChanges::for_service(service));

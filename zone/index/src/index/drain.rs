@@ -70,7 +70,8 @@ impl Index {
         };
         let is_global = key.kind.as_str() == Config::DESCRIPTOR.name;
         let drain = resource.and_then(|resource| {
-            let (order, since) = (ZoneDrain::of(resource)?, resource.modified.time.as_second());
+            let order = ZoneDrain::of(resource)?;
+            let since = resource.modified.time.as_second();
             Some(Drain {
                 reason: order.reason,
                 is_global,
@@ -80,7 +81,8 @@ impl Index {
                 close_connections_at: since.saturating_add(order.close_connections_after + 1),
             })
         });
-        let (before, drains) = (self.drain(), &mut self.context.drains);
+        let before = self.drain();
+        let drains = &mut self.context.drains;
         let are_zones_changed = is_global
             && match drain {
                 Some(_) => drains.zones.insert(zone.into()),

@@ -67,7 +67,8 @@ impl Index {
 
     /// Resolves the changes of a batch, after the meshes have finished it.
     pub(super) fn refresh_gateway_api(&mut self, affected: &mut AffectedProxies) {
-        let (meshes, context) = (&self.meshes, &self.context);
+        let meshes = &self.meshes;
+        let context = &self.context;
         let origin = |key: &_| {
             Some(self.egress_inputs.get(key)?.label(label::ORIGIN) == Some(ORIGIN_GLOBAL))
         };

@@ -120,7 +120,8 @@ impl GatewayGroup {
 
     /// Binds the group to `gateway` and recomputes its routes and policies.
     pub(super) fn bind(&mut self, gateway: Option<Arc<Gateway>>, tables: &Tables) {
-        let (routes, policies) = (&tables.routes, &tables.policies);
+        let routes = &tables.routes;
+        let policies = &tables.policies;
         self.invalidate_view();
         self.target_ref_services.clear();
         self.services.clear();

@@ -100,7 +100,8 @@ impl Ingresses {
     ) -> IngressRoutes {
         let mut used_addresses = BTreeSet::new();
         let mut address_count = 0;
-        let (mut internal, mut external) = (EndpointsByService::new(), EndpointsByService::new());
+        let mut internal = EndpointsByService::new();
+        let mut external = EndpointsByService::new();
         for (name, ingress) in self.connected_first() {
             let remote = !ingress.is_in_zone(zone) && !drained.contains(&*ingress.zone);
             let reachable = !ingress.advertised_address.is_empty()
@@ -153,7 +154,8 @@ impl Ingresses {
         let mut by_zone: BTreeMap<String, Vec<RemoteEndpoint>> = BTreeMap::new();
         let mut used_addresses = BTreeSet::new();
         for (name, ingress) in self.connected_first() {
-            let (address, port) = (&ingress.advertised_address, ingress.advertised_port);
+            let address = &ingress.advertised_address;
+            let port = ingress.advertised_port;
             if !ingress.is_in_zone(own_zone)
                 && ingress.connection != ProxyConnection::Closed
                 && !address.is_empty()

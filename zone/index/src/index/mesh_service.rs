@@ -124,10 +124,8 @@ impl MeshServices {
         context: &CrossMeshContext,
     ) -> Vec<Arc<str>> {
         self.members.refresh(dataplanes);
-        let (stale, mut names) = (
-            std::mem::take(&mut self.stale),
-            std::mem::take(&mut self.released),
-        );
+        let stale = std::mem::take(&mut self.stale);
+        let mut names = std::mem::take(&mut self.released);
         let mut keys: Vec<_> = stale.iter().collect();
         if !stale.is_empty() {
             for (key, selected) in &self.selections {

@@ -63,7 +63,8 @@ mod tests {
         let protocols = |cache: &LastKnownProtocols| {
             [0, 1, 2].map(|number| cache.all().get(&name(number)).copied().flatten())
         };
-        let (http, grpc) = (Some(Protocol::Http), Some(Protocol::Grpc));
+        let http = Some(Protocol::Http);
+        let grpc = Some(Protocol::Grpc);
         assert_eq!(protocols(&cache), [http, grpc, None]);
         let evicted = cache.put(&name(MAX_SERVICES), http);
         assert_eq!(evicted, Some(name(0)));

@@ -35,7 +35,8 @@ impl Reachability {
             return Self::default();
         };
         let mode = tables.settings().services_mode();
-        let (services, references) = (&settings.reachable_services, &settings.reachable_backends);
+        let services = &settings.reachable_services;
+        let references = &settings.reachable_backends;
         let all_tags = services.is_empty();
         let services = services.iter().map(|service| Arc::from(service.as_str()));
         let backends = references.iter().flat_map(|references| &references.refs);

@@ -113,7 +113,8 @@ impl Services {
                 let all = inbounds.iter().cloned().enumerate();
                 all.filter(|(_, inbound)| inbound.service == name).collect()
             };
-            let (old, new) = (service_inbounds(before), service_inbounds(after));
+            let old = service_inbounds(before);
+            let new = service_inbounds(after);
             if old == new {
                 continue;
             }

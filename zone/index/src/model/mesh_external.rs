@@ -23,7 +23,8 @@ impl IndexedExternalService {
         port: &CatalogPort,
         spec: &MeshExternalServiceSpec,
     ) -> impl Iterator<Item = Self> {
-        let (key, service) = (&port.key, &port.service);
+        let key = &port.key;
+        let service = &port.service;
         let namespaces = NamespaceList::from_labels(&port.identity.labels);
         let system_resolver = port.identity.labels.get(label::SYSTEM_RESOLVER) == Some("true");
         let enabled = spec.tls.as_ref().filter(|tls| tls.enabled);
@@ -36,7 +37,8 @@ impl IndexedExternalService {
             let sources = tls
                 .iter()
                 .flat_map(|tls| [&tls.ca_cert, &tls.client_cert, &tls.client_key]);
-            let (host, port) = (&endpoint.address, endpoint.port);
+            let host = &endpoint.address;
+            let port = endpoint.port;
             Self {
                 key: key.clone(),
                 created: Stamp::default(),

@@ -58,7 +58,8 @@ impl ServerCertificate {
     /// the key does not match the first certificate, or if Envoy would reject either. The error
     /// identifies a block by its index and never quotes its contents.
     pub fn parse(pem: &[u8]) -> Result<Self, String> {
-        let (mut chain, mut key) = (Vec::new(), None);
+        let mut chain = Vec::new();
+        let mut key = None;
         for (i, block) in pem::blocks(pem)?.into_iter().enumerate() {
             let with_index = |reason: String| format!("secret[{i}]: {reason}");
             if is_key(&block) {
@@ -90,10 +91,8 @@ impl ServerCertificate {
     /// Fails like [`Self::parse`], and also returns the invalid field of the ExternalService's
     /// `networking.tls`.
     pub fn parse_client(certificate: &[u8], key: &[u8]) -> Result<Self, (&'static str, String)> {
-        let (cert_error, key_error) = (
-            |reason| ("clientCert", reason),
-            |reason| ("clientKey", reason),
-        );
+        let cert_error = |reason| ("clientCert", reason);
+        let key_error = |reason| ("clientKey", reason);
         let mut chain = Vec::new();
         for block in pem::blocks(certificate).map_err(cert_error)? {
             if is_certificate(&block) {
@@ -144,7 +143,8 @@ impl ServerCertificate {
     /// Returns the Unix time in seconds until which `previous` must be served in place of this one: if
     /// at `now` this one is not valid yet, and `previous` is valid.
     pub fn postponed_until(&self, previous: &Self, now: i64) -> Option<i64> {
-        let (validity, previous) = (self.validity()?, previous.validity()?);
+        let validity = self.validity()?;
+        let previous = previous.validity()?;
         let is_valid =
             (previous.not_before.timestamp()..=previous.not_after.timestamp()).contains(&now);
         Some(validity.not_before.timestamp()).filter(|start| is_valid && now < *start)

@@ -90,7 +90,8 @@ fn build(
     }
     let agent = HeaderValue::from_static(concat!("torii-kube/", env!("CARGO_PKG_VERSION")));
     config.headers.push((USER_AGENT, agent));
-    let (server, connectors) = (config.cluster_url.clone(), Connectors::new(&config)?);
+    let server = config.cluster_url.clone();
+    let connectors = Connectors::new(&config)?;
     let pool = Arc::new(ConnectionPool::new(server, connectors, keepalive));
     let retries = RetryLayer::new(RetryPolicy::server_retry());
     let service = ServiceBuilder::new()
@@ -123,7 +124,8 @@ where
     fn call(&mut self, request: Request<In>) -> Self::Future {
         // `Api` attaches the name of its method, such as `watch` or `patch_status`.
         let verb = request.extensions().get::<&'static str>().copied();
-        let (started, response) = (Instant::now(), self.0.call(request));
+        let started = Instant::now();
+        let response = self.0.call(request);
         Box::pin(async move {
             let response = response.await;
             let code = response.as_ref().ok().map(Response::status);

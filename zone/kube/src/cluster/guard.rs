@@ -104,7 +104,8 @@ mod tests {
             { "data": {}, "metadata": { "name": "b" } }
         ] }"#;
         let list: ObjectList<Guarded<ConfigMap>> = serde_json::from_str(list).unwrap();
-        let (invalid, valid) = (&list.items[0], &list.items[1]);
+        let invalid = &list.items[0];
+        let valid = &list.items[1];
         assert!(invalid.0.is_err() && valid.0.is_ok());
         assert_eq!(invalid.name_any(), "a");
         assert_eq!(invalid.resource_version().unwrap(), "7");

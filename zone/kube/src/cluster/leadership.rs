@@ -60,9 +60,11 @@ impl Leadership {
     /// Returns a client that shares the connections of `client`, and [fences](Self::fence) all
     /// requests except reads.
     pub(crate) fn fence_client(&self, client: &Client) -> Client {
-        let (leadership, inner) = (self.clone(), client.clone());
+        let leadership = self.clone();
+        let inner = client.clone();
         let send = move |request: Request<Body>| {
-            let (leadership, inner) = (leadership.clone(), inner.clone());
+            let leadership = leadership.clone();
+            let inner = inner.clone();
             async move {
                 let response = if request.method() == Method::GET {
                     inner.send(request).await

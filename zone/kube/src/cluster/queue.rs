@@ -89,9 +89,11 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
         &self,
         to_event: fn(T) -> E,
     ) -> impl FnMut(T) -> BoxFuture<'static, bool> + Send + use<T, E, K> {
-        let (tx, controller) = (self.event_tx.clone(), self.controller);
+        let tx = self.event_tx.clone();
+        let controller = self.controller;
         move |item| {
-            let (tx, event) = (tx.clone(), (to_event(item), QueueTicket::new(controller)));
+            let tx = tx.clone();
+            let event = (to_event(item), QueueTicket::new(controller));
             async move { tx.send(event).await.is_ok() }.boxed()
         }
     }
@@ -138,7 +140,8 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
     ///
     /// Without the Lease, it waits for an event or the Lease, and keeps the due writes.
     pub(crate) async fn next(&mut self, deadline: Option<Instant>) -> Option<WorkBatch<E, K>> {
-        let (mut events, mut writes) = (Vec::new(), None);
+        let mut events = Vec::new();
+        let mut writes = None;
         let is_leader = self.leadership.is_held();
         self.is_paused |= !is_leader;
         tokio::select! {
@@ -214,10 +217,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn failed_writes_wait_unless_their_object_changes() {
-        let (mut queue, started) = (
-            BatchQueue::<(), _>::new("test", Leadership::permanent()),
-            Instant::now(),
-        );
+        let mut queue = BatchQueue::<(), _>::new("test", Leadership::permanent());
+        let started = Instant::now();
         queue.retry_write("rejected", &status_error(403));
         queue.retry_write("transient", &status_error(503));
         queue.retry_write("changed", &status_error(403));

@@ -91,7 +91,8 @@ impl WatchScope {
     where
         K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
     {
-        let (scope, resource) = (self.clone(), api.resource_url().to_owned());
+        let scope = self.clone();
+        let resource = api.resource_url().to_owned();
         let mut logged = BTreeSet::new();
         let is_included = move |event: &GuardedEvent<K>| {
             let (Event::InitApply(object) | Event::Apply(object) | Event::Delete(object)) = event

@@ -91,7 +91,8 @@ async fn list<T>(
     kinds: &[&Descriptor],
     reduce: &impl Fn(&Value) -> T,
 ) -> Result<MirrorEvent<T>, ControlPlaneError> {
-    let (mut resources, mut first_revision) = (Vec::new(), None);
+    let mut resources = Vec::new();
+    let mut first_revision = None;
     for kind in kinds {
         let (items, revision) = control_plane.list(kind).await?;
         // Watching from the first list replays the changes made during the others.

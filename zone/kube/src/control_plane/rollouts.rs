@@ -34,7 +34,8 @@ impl ControlPlaneClient {
         reduce: impl Fn(&Value) -> T + Send + Sync,
         mut sink: impl FnMut(Candidates<T>) -> BoxFuture<'static, bool> + Send,
     ) {
-        let (mut retry, mut attempts) = (Retry::new(), BTreeMap::new());
+        let mut retry = Retry::new();
+        let mut attempts = BTreeMap::new();
         loop {
             let (sender, lists) = watch::channel(None);
             let receive = self.rest.watch_rollouts(|mut list: RolloutList| {
@@ -66,7 +67,8 @@ impl ControlPlaneClient {
         // The sender outlives this future.
         let _ = lists.changed().await;
         loop {
-            let (list, now) = (lists.borrow_and_update().clone(), Instant::now());
+            let list = lists.borrow_and_update().clone();
+            let now = Instant::now();
             for attempt in attempts.values_mut() {
                 attempt.expires_at.get_or_insert(now + GLOBAL_RETENTION);
             }

@@ -144,10 +144,8 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         );
         queue.add_stream(events.map(ControllerEvent::Cluster));
     }
-    let (control_plane, cluster) = (
-        context.control_plane.clone(),
-        context.origin.cluster.clone(),
-    );
+    let control_plane = context.control_plane.clone();
+    let cluster = context.origin.cluster.clone();
     queue.spawn(mirror::follow(
         control_plane.clone(),
         WatchedKind::stored().map(WatchedKind::descriptor).collect(),
@@ -247,7 +245,8 @@ impl Controller {
     /// Starts the watches that a cluster without Torii Gateways and policies does not need.
     fn watch_core_kinds(&mut self) {
         self.watches_core_kinds = true;
-        let (context, target) = (&self.context, self.cache.target);
+        let context = &self.context;
+        let target = self.cache.target;
         for (kind, events) in
             watches::core_objects(target, &context.client, &context.scope, &context.readiness)
         {
@@ -325,7 +324,8 @@ impl Controller {
     }
 
     async fn reconcile(&mut self) {
-        let (started, changes) = (Instant::now(), self.cache.take_changes());
+        let started = Instant::now();
+        let changes = self.cache.take_changes();
         self.publish_definitions(&changes.definitions);
         let report = self.forward(&changes.resources).await;
         if !changes.resources.is_empty() || report.has_failed {
@@ -346,7 +346,8 @@ impl Controller {
         for resource in changed.iter().filter_map(WatchedKey::resource) {
             self.writer.enqueue(resource);
         }
-        let (cache, context) = (&self.cache, &self.context);
+        let cache = &self.cache;
+        let context = &self.context;
         self.gate.hold(changed, cache, &self.writer);
         if !context.leadership.is_held() {
             return FlushReport::default();

@@ -81,13 +81,13 @@ impl ApiObject {
         if kind.is_edge() {
             include_misplaced_fields(&mut object.data);
         }
-        let (mut meta, spec, status) = (
-            object.metadata,
-            &object.data["spec"],
-            &object.data["status"],
-        );
-        let (namespace, name) = (meta.namespace.clone(), meta.name.clone());
-        let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
+        let mut meta = object.metadata;
+        let spec = &object.data["spec"];
+        let status = &object.data["status"];
+        let namespace = meta.namespace.clone();
+        let name = meta.name.clone();
+        let namespace = namespace.unwrap_or_default();
+        let name = name.unwrap_or_default();
         let object = Self {
             uid: meta.uid.clone().unwrap_or_default(),
             resource_version: meta.resource_version.take().unwrap_or_default(),

@@ -309,7 +309,8 @@ impl<'a> KumaPolicyCheck<'a> {
             .collect();
         let mut unprotected = Vec::new();
         for policy in &policies {
-            let ((namespace, name), meta) = (namespaced_name(policy), &policy.metadata);
+            let (namespace, name) = namespaced_name(policy);
+            let meta = &policy.metadata;
             let key = kind.key(&namespace, &name);
             let number = |label: &str| {
                 stored.get(&*key.resource_name())?[label]

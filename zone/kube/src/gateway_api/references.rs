@@ -91,7 +91,8 @@ pub(super) fn used(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<Watc
 /// Returns the Services, TLS Secrets and CA ConfigMaps that an object uses. It can have them from
 /// this cluster even if it was written at the global control plane.
 pub(super) fn targets(namespace: &str, spec: &Value) -> Vec<WatchedKey> {
-    let (listeners, tls) = (items(&spec["listeners"]), &spec["tls"]);
+    let listeners = items(&spec["listeners"]);
+    let tls = &spec["tls"];
     let certificates = listeners
         .flat_map(|listener| items(&listener["tls"]["certificateRefs"]))
         .chain([&tls["backend"]["clientCertificateRef"]]);

@@ -146,7 +146,8 @@ impl<'a> StatusPatch<'a> {
         let generation = self.object.generation;
         let updated = conditions.iter().map(|condition| {
             let old = items(&before["conditions"]).find(|old| old["type"] == condition.r#type);
-            let (old, status) = (old.unwrap_or(&Value::Null), json!(condition.status));
+            let old = old.unwrap_or(&Value::Null);
+            let status = json!(condition.status);
             // The zone waits for acknowledgments, as after its restart. That changes nothing yet.
             let is_pending = [PROGRAMMED, SERVED].contains(&&*condition.r#type)
                 && condition.status == ApiConditionStatus::Unknown

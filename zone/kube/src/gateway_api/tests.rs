@@ -83,7 +83,8 @@ fn selected(cache: &ClusterCache) -> Vec<String> {
 }
 
 fn report(kind: Kind, id: &str, status: &str) -> StatusReports {
-    let (key, mut reports) = (key(kind, id), StatusReports::default());
+    let key = key(kind, id);
+    let mut reports = StatusReports::default();
     let change = StatusChange {
         kind: kind.resource_type().to_owned(),
         namespace: key.namespace.to_string(),
@@ -91,7 +92,8 @@ fn report(kind: Kind, id: &str, status: &str) -> StatusReports {
         global: false,
         status: Some(yaml(status)),
     };
-    let (full, changes) = (true, vec![change]);
+    let full = true;
+    let changes = vec![change];
     reports.on_event(StatusEvent { full, changes }, SyncTarget::Zone);
     reports
 }
@@ -146,7 +148,8 @@ fn selection_follows_references_and_ends_with_the_gateway() {
 
 #[test]
 fn secret_of_another_namespace_is_selected_only_while_granted() {
-    let (mut cache, secret) = (cluster(SyncTarget::Zone), key(Kind::Secret, "b/site"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let secret = key(Kind::Secret, "b/site");
     let gateway = "{ gatewayClassName: torii, listeners: [{ tls: { certificateRefs: [{ name: site, namespace: b }] } }] }";
     put(&mut cache, Kind::Gateway, "a/edge", gateway);
     for (from, name, is_granted) in [("a", "x", false), ("a", "site", true), ("c", "site", false)] {
@@ -188,7 +191,8 @@ fn global_route_selects_local_service_and_copy_is_not_forwarded() {
 
 #[test]
 fn second_list_removes_missing_objects_only_when_it_ends() {
-    let (mut cache, edge) = (cluster(SyncTarget::Zone), key(Kind::Gateway, "a/edge"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let edge = key(Kind::Gateway, "a/edge");
     cache.apply(ClusterEvent::ListStarted(Kind::Gateway));
     cache.select();
     assert!(cache.is_forwarded(&edge));
@@ -221,8 +225,10 @@ fn kinds_are_written_after_those_that_they_use() {
 
 #[test]
 fn rejection_affects_status_only_when_it_changes() {
-    let (mut cache, edge) = (cluster(SyncTarget::Zone), key(Kind::Gateway, "a/edge"));
-    let (mut rejections, resource) = (Rejections::default(), edge.resource().unwrap());
+    let mut cache = cluster(SyncTarget::Zone);
+    let edge = key(Kind::Gateway, "a/edge");
+    let mut rejections = Rejections::default();
+    let resource = edge.resource().unwrap();
     let report = |result| FlushReport {
         results: vec![(resource.clone(), result)],
         has_failed: false,
@@ -261,7 +267,8 @@ fn rejection_affects_status_only_when_it_changes() {
 
 #[test]
 fn service_gets_endpoints_by_port_name_with_their_sidecars() {
-    let (mut cache, service) = (cluster(SyncTarget::Zone), key(Kind::Service, "a/web"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let service = key(Kind::Service, "a/web");
     let route = "{ parentRefs: [{ name: edge }], rules: [{ backendRefs: [{ name: web }] }] }";
     put(&mut cache, Kind::HttpRoute, "a/route", route);
     let ports = yaml(
@@ -311,8 +318,10 @@ fn listener_set_opens_only_accepted_ports() {
 
 #[test]
 fn listener_set_is_not_accepted_after_its_gateway_is_deleted() {
-    let (mut cache, reports) = (cluster(SyncTarget::Zone), StatusReports::default());
-    let (set, spec) = (key(Kind::ListenerSet, "a/set"), "parentRef: { name: edge }");
+    let mut cache = cluster(SyncTarget::Zone);
+    let reports = StatusReports::default();
+    let set = key(Kind::ListenerSet, "a/set");
+    let spec = "parentRef: { name: edge }";
     let accepted =
         json!({ "status": { "conditions": [{ "type": "Accepted", "status": "True" }] } });
     put_with(&mut cache, Kind::ListenerSet, "a/set", spec, accepted);
@@ -341,7 +350,8 @@ fn gateway_is_not_programmed_after_its_class_is_deleted() {
         ("torii-kube", Some(json!(["False", "False"]))),
         ("other", None),
     ] {
-        let (mut cache, reports) = (cluster(SyncTarget::Zone), StatusReports::default());
+        let mut cache = cluster(SyncTarget::Zone);
+        let reports = StatusReports::default();
         let entry = json!({ "manager": manager, "subresource": "status" });
         let conditions = ["Accepted", "Programmed"]
             .map(|kind| json!({ "type": kind, "status": "True", "observedGeneration": 2 }));
@@ -378,7 +388,8 @@ fn probe_port_is_exposed_only_for_udp() {
 
 #[test]
 fn route_status_replaces_only_own_entries_for_its_generation() {
-    let (mut cache, route) = (cluster(SyncTarget::Zone), key(Kind::HttpRoute, "a/route"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let route = key(Kind::HttpRoute, "a/route");
     let entry =
         |name, controller| json!({ "parentRef": { "name": name }, "controllerName": controller });
     let kept = [
@@ -413,7 +424,8 @@ fn route_status_replaces_only_own_entries_for_its_generation() {
     );
     assert!(patch(&reported(1, "False", "NoProxy"), &cache, &route).is_some());
 
-    let (generation, message) = (1, "spec.rules: too long".to_owned());
+    let generation = 1;
+    let message = "spec.rules: too long".to_owned();
     let rejection = ObjectRejection {
         generation,
         message,
@@ -426,7 +438,8 @@ fn route_status_replaces_only_own_entries_for_its_generation() {
 
 #[test]
 fn gateway_status_waits_for_its_infrastructure_and_includes_it() {
-    let (cache, edge) = (cluster(SyncTarget::Zone), key(Kind::Gateway, "a/edge"));
+    let cache = cluster(SyncTarget::Zone);
+    let edge = key(Kind::Gateway, "a/edge");
     let status = "{ observedGeneration: 1, conditions: [{ type: Programmed, status: 'True', reason: Programmed, message: '' }] }";
     let mut reports = report(Kind::Gateway, "a/edge", status);
     assert_eq!(patch(&reports, &cache, &edge), None);
@@ -454,7 +467,8 @@ fn class_is_accepted_only_by_the_control_plane_that_serves_it() {
         (SyncTarget::Zone, "torii"),
         (SyncTarget::Global, "torii-global"),
     ] {
-        let (reports, cache) = (StatusReports::default(), cluster(target));
+        let reports = StatusReports::default();
+        let cache = cluster(target);
         for class in ["torii", "torii-global", "other"] {
             let status = patch(&reports, &cache, &key(Kind::GatewayClass, class));
             assert_eq!(

@@ -85,7 +85,9 @@ pub(super) fn api_objects(
     scope: &WatchScope,
     readiness: &WatchReadiness,
 ) -> ClusterEvents {
-    let (client, scope, readiness) = (client.clone(), scope.clone(), readiness.clone());
+    let client = client.clone();
+    let scope = scope.clone();
+    let readiness = readiness.clone();
     let crd = kind.crd_name();
     let mut current = None;
     let watches = watch_named::<SlimCrd>(Api::all(client.clone()), &crd)

@@ -174,7 +174,8 @@ async fn overwrite_spec<K>(api: &Api<K>, object: &K) -> Result<(), ApiError>
 where
     K: Resource + Clone + Debug + Serialize + DeserializeOwned,
 {
-    let (name, params) = (object.name_any(), patch_params());
+    let name = object.name_any();
+    let params = patch_params();
     let spec = Patch::Merge(json!({ "spec": json!(object)["spec"] }));
     let mut stored = api.patch(&name, &params, &spec).await?;
     // Remove the managed fields entry of the merge patch. A later apply can only prune fields that

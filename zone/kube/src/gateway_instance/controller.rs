@@ -108,7 +108,8 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
     });
     let shared = || Arc::clone(&reconciler);
 
-    let (this, api) = (shared(), Api::all(context.client.clone()));
+    let this = shared();
+    let api = Api::all(context.client.clone());
     let instances = context
         .scope
         .watch_custom(api, watch_config(), &context.readiness);
@@ -322,7 +323,8 @@ impl Reconciler {
             .await
             .ok()?
             .clone();
-        let (id, owner) = (namespaced_name(&*instance), instance.owner_reference());
+        let id = namespaced_name(&*instance);
+        let owner = instance.owner_reference();
         let observed = ObservedInstance {
             service: owned_by(&self.services, &id, &owner),
             deployment: owned_by(&self.deployments, &id, &owner),

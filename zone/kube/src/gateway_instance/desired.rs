@@ -87,7 +87,8 @@ pub(crate) fn desired_state(
 
 /// Returns why an instance in `namespace` cannot serve the gateway, and so gets no token.
 fn unusable_reason(gateway: &GatewayPorts, namespace: &str) -> Option<String> {
-    let (mesh, name) = (&gateway.mesh, &gateway.name);
+    let mesh = &gateway.mesh;
+    let name = &gateway.name;
     if gateway
         .namespaces
         .iter()

@@ -91,7 +91,8 @@ impl GatewayPorts {
     /// Parses a MeshGateway from its REST representation. Returns `None` if it is malformed.
     pub(crate) fn from_json(document: Value, http3: &[PortTarget]) -> Option<Self> {
         let document: Document = serde_json::from_value(document).ok()?;
-        let (mut ports, mut http3_ports) = (Vec::new(), Vec::new());
+        let mut ports = Vec::new();
+        let mut http3_ports = Vec::new();
         for listener in &document.conf.listeners {
             let has_http3 = http3
                 .iter()

@@ -58,8 +58,10 @@ pub(super) async fn reconcile(
         return Ok(RESYNC_INTERVAL);
     }
     let now = clock::now();
-    let (instance, settings) = (&*input.instance, &context.settings);
-    let (workload, namespace) = (instance.workload(), input.namespace.as_deref());
+    let instance = &*input.instance;
+    let settings = &context.settings;
+    let workload = instance.workload();
+    let namespace = input.namespace.as_deref();
     let objects = |observed: &ObservedInstance| {
         let gateways = &input.gateways;
         let desired = desired_state(instance, namespace, gateways, settings, observed, None, now);
@@ -123,7 +125,8 @@ async fn write_status(
     match written.map_err(ApiError::from) {
         // Emit Events only after the status is written, so that retries do not create duplicates.
         Ok(_) => {
-            let (before, after) = (json!(instance.status), json!(status));
+            let before = json!(instance.status);
+            let after = json!(status);
             context
                 .events
                 .record_transitions(&instance.object_ref(&()), &before, &after);

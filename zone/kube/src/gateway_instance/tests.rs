@@ -216,7 +216,8 @@ fn templates_override_defaults_except_selector() {
         "resources": { "limits": { "cpu": "2" } },
     });
     let desired = desired_for(&instance(spec, json!({})), &ObservedInstance::default());
-    let (service, deployment) = (json!(desired.service), json!(desired.deployment));
+    let service = json!(desired.service);
+    let deployment = json!(desired.deployment);
     assert_eq!(
         service["metadata"]["annotations"],
         json!({ "cloud/x": "1", "kuma.io/gateway": "mine" })
@@ -349,7 +350,8 @@ fn mesh_comes_from_label_then_annotation_then_namespace() {
 fn gateway_selection_prefers_most_specific_then_newest() {
     let service = json!({ "kuma.io/service": "edge-gateway" });
     let tags = default_instance().tags("east");
-    let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
+    let old = "2026-01-01T00:00:00Z";
+    let new = "2026-02-01T00:00:00Z";
     let chosen = |gateways: &[GatewayPorts]| {
         select_gateway(gateways, "default", &tags).map(|gateway| gateway.name.clone())
     };
@@ -380,10 +382,8 @@ fn gateway_selection_prefers_most_specific_then_newest() {
         "a"
     );
     // Gateways from the same file are created one nanosecond apart.
-    let (first, second) = (
-        "2026-01-01T00:00:00.12345678Z",
-        "2026-01-01T00:00:00.123456781Z",
-    );
+    let first = "2026-01-01T00:00:00.12345678Z";
+    let second = "2026-01-01T00:00:00.123456781Z";
     assert_eq!(
         chosen(&[
             gateway_with("a", first, &service),

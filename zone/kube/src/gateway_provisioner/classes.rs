@@ -13,11 +13,13 @@ pub(super) async fn publish_verdicts(
     link: &ProvisionerLink,
     parameters_changed: &Notify,
 ) {
-    let (mut references, mut backoff) = (link.class_references.subscribe(), failure_backoff());
+    let mut references = link.class_references.subscribe();
+    let mut backoff = failure_backoff();
     loop {
         let classes = references.borrow_and_update().clone();
         let previous = link.class_verdicts.borrow().clone();
-        let (mut verdicts, mut has_failed) = (ClassVerdicts::new(), false);
+        let mut verdicts = ClassVerdicts::new();
+        let mut has_failed = false;
         for (class, reference) in classes {
             let verdict = match Box::pin(read_for_class(context, &reference)).await {
                 Ok(parameters) => Some(ClassVerdict {

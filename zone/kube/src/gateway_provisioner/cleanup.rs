@@ -45,7 +45,8 @@ pub(super) async fn delete_if_class_changed(
     match transfer_token(client, &id, &uid, workload.owner_ref(&())).await {
         // The admission plugin OwnerReferencesPermissionEnforcement requires the permission to delete.
         Err(error) if error.is_permanent() => {
-            let (namespace, secret) = (&id.0, secret_name(&id.1));
+            let namespace = &id.0;
+            let secret = secret_name(&id.1);
             tracing::warn!(namespace, secret, %error, "failed to delete the token of a Gateway; delete the Secret");
         }
         result => result?,

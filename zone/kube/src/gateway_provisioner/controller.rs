@@ -115,7 +115,8 @@ pub(crate) fn start(
         .flat_map(move |config_map| {
             stream::iter(this.on_parameters(&namespaced_name(&*config_map)))
         });
-    let (this, mut cache) = (shared(), ObjectCache::<GatewayParameters>::default());
+    let this = shared();
+    let mut cache = ObjectCache::<GatewayParameters>::default();
     let api = Api::all(context.client.clone());
     let parameter_changes = context
         .scope
@@ -192,7 +193,8 @@ fn gateway_ref((namespace, name): &NamespacedName) -> ObjectRef<DynamicObject> {
 }
 
 fn owning_gateway(object: &impl Resource) -> Option<ObjectRef<DynamicObject>> {
-    let (kind, mut owners) = (gateway_kind(), object.owner_references().iter());
+    let kind = gateway_kind();
+    let mut owners = object.owner_references().iter();
     let owner = owners.find(|reference| {
         reference.kind == kind.kind && reference.api_version == kind.api_version
     })?;
@@ -277,7 +279,8 @@ impl Provisioner {
                 .infrastructures
                 .send_if_modified(|all| all.remove(&id).is_some());
             let name = (id.0.clone(), object_name(&id.1));
-            let (client, kind) = (&self.context.client, gateway_kind());
+            let client = &self.context.client;
+            let kind = gateway_kind();
             let deleted = if let Some(deployment) = self.deployments.get(&object_ref(&name)) {
                 Box::pin(delete_if_class_changed(client, &kind, &id.1, &*deployment)).await
             } else if let Some(daemon_set) = self.daemon_sets.get(&object_ref(&name)) {
@@ -309,7 +312,8 @@ impl Provisioner {
         let Some(definition) = self.definition(&id) else {
             return Ok(Action::await_change());
         };
-        let (started, uid) = (Instant::now(), definition.metadata.uid.clone());
+        let started = Instant::now();
+        let uid = definition.metadata.uid.clone();
         let record = lock(&self.records).remove(&id);
         let mut record = record
             .filter(|record| record.uid == uid)
@@ -343,7 +347,8 @@ impl Provisioner {
             // deletion.
             return Ok(RESYNC_INTERVAL);
         }
-        let (context, now) = (&self.context, clock::now());
+        let context = &self.context;
+        let now = clock::now();
         let owner = owner_reference(definition);
         let name = (id.0.clone(), object_name(&id.1));
         let parameters = Box::pin(read_for_gateway(context, &id.0, definition)).await;
@@ -413,7 +418,9 @@ impl Provisioner {
         record: &mut GatewayRecord,
         now: Timestamp,
     ) -> Result<(), ReconcileError> {
-        let (context, workload, state) = (&self.context, &desired.workload, &mut record.state);
+        let context = &self.context;
+        let workload = &desired.workload;
+        let state = &mut record.state;
         let objects =
             |observed: &ObservedInstance| desired.objects(&context.settings, observed, now);
         if let Some(daemon_set) = &desired.daemon_set {
@@ -437,7 +444,8 @@ impl Provisioner {
                     .await
             }
         };
-        let (budget, log) = (desired.budget(observed), desired.access_log());
+        let budget = desired.budget(observed);
+        let log = desired.access_log();
         let budget = self.apply_or_delete(workload, budget, &self.budgets, &mut record.budget);
         let budget = Box::pin(budget).await;
         let log = self.apply_or_delete(workload, log, &self.access_logs, &mut record.access_log);

@@ -144,7 +144,8 @@ impl<'a> DesiredGateway<'a> {
             let name = format!("{}-{number}", protocol.to_lowercase());
             service_port(name, protocol, number.into())
         });
-        let (mesh, annotations) = (self.mesh(), &self.proxy_annotations);
+        let mesh = self.mesh();
+        let annotations = &self.proxy_annotations;
         let mut objects =
             self.workload
                 .objects(mesh, ports.collect(), annotations, settings, observed, now);

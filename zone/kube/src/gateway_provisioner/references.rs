@@ -74,7 +74,8 @@ pub(super) fn class_target(reference: &ObjectRef) -> Result<NamespacedName, Stri
 }
 
 fn checked_name<'a>(field: &str, reference: &'a ObjectRef) -> Result<&'a str, String> {
-    let (group, kind) = (GatewayParameters::group(&()), GatewayParameters::kind(&()));
+    let group = GatewayParameters::group(&());
+    let kind = GatewayParameters::kind(&());
     let found = reference.kind.as_deref().unwrap_or_default();
     if reference.group != group || found != kind {
         return Err(format!(

@@ -103,7 +103,8 @@ fn objects_have_ports_and_infrastructure_metadata() {
     let infrastructure = json!({ "labels": labels, "annotations": { "note": "x" } });
     let definition = gateway("edge", json!({ "infrastructure": infrastructure }));
     let objects = objects(&desired(&definition), &ObservedInstance::default());
-    let (service, deployment) = (json!(objects.service), json!(objects.deployment));
+    let service = json!(objects.service);
+    let deployment = json!(objects.deployment);
     let pod = &deployment["spec"]["template"];
     for metadata in [
         &service["metadata"],
@@ -163,7 +164,8 @@ fn problem_follows_addresses_and_pods() {
             .problem(&observed, &addresses(&observed, None), None)
             .map(|problem| problem.reason)
     };
-    let (a, b) = ("192.0.2.1", "2001:db8::1");
+    let a = "192.0.2.1";
+    let b = "2001:db8::1";
     assert_eq!(reason(&[], observed(&[], 1)), Some("AddressNotAssigned"));
     assert_eq!(reason(&[""], observed(&[a], 0)), Some("Pending"));
     assert_eq!(reason(&[""], observed(&[a], 1)), None);

@@ -73,7 +73,9 @@ pub(crate) fn inject(
     settings: &InjectionSettings,
     id: &str,
 ) -> InjectionResult {
-    let (labels, annotations, pod) = (pod.labels(), pod.annotations(), &pod.data);
+    let labels = pod.labels();
+    let annotations = pod.annotations();
+    let pod = &pod.data;
     let source = match injection_source(pod, labels, namespace) {
         Ok(InjectionSource::Disabled) => return InjectionResult::Skipped(None),
         Ok(source) => source,

@@ -32,7 +32,8 @@ pub(super) fn rewrite_probes(lists: [&mut Value; 2]) -> RewrittenProbes {
     let mut rewritten = RewrittenProbes::default();
     let containers = lists.into_iter().filter_map(Value::as_array_mut).flatten();
     for container in containers {
-        let (name, ports) = (container["name"].clone(), container["ports"].clone());
+        let name = container["name"].clone();
+        let ports = container["ports"].clone();
         for pointer in PROBE_POINTERS {
             let Some(probe) = container.pointer_mut(pointer) else {
                 continue;
@@ -82,7 +83,8 @@ fn forwarded_probe(probe: &Value, ports: &Value) -> Result<Option<String>, &'sta
         }
         number.as_u64()
     };
-    let (http_get, grpc) = (&probe["httpGet"], &probe["grpc"]);
+    let http_get = &probe["httpGet"];
+    let grpc = &probe["grpc"];
     let forwarded = if let Some(port) = port(http_get) {
         if http_get["protocol"] == "HTTP2" {
             return Err("it uses HTTP/2");

@@ -47,7 +47,9 @@ type PodQueue = BatchQueue<ControllerEvent, NamespacedName>;
 /// Starts the watches and returns the loop that keeps the zone's Dataplanes in sync with the pods.
 /// The loop ends only if a watch task fails.
 pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
-    let (client, scope, readiness) = (&context.client, &context.scope, &context.readiness);
+    let client = &context.client;
+    let scope = &context.scope;
+    let readiness = &context.readiness;
     let mut queue = PodQueue::new(CONTROLLER, context.leadership.clone());
     let pods = scope.watch_builtin(client, watch_config(), readiness);
     let services = scope.watch_builtin(client, watch_config(), readiness);

@@ -64,7 +64,9 @@ pub(super) fn build_inbounds<'a>(
     pod: &SlimPod,
     services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<(Vec<PodInbound>, Option<String>), String> {
-    let (mut inbounds, mut matching, mut warning) = (Vec::new(), Vec::new(), None);
+    let mut inbounds = Vec::new();
+    let mut matching = Vec::new();
+    let mut warning = None;
     let mut targeted = BTreeSet::new();
     for service in services {
         if service.is_external_name() || !(service.lists_pod || service.selects(pod.labels())) {

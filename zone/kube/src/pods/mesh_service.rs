@@ -40,7 +40,8 @@ pub(super) fn mesh_services(
         return Vec::new();
     }
     let meta = &service.metadata;
-    let (name, namespace_name) = (service.name_any(), service.namespace().unwrap_or_default());
+    let name = service.name_any();
+    let namespace_name = service.namespace().unwrap_or_default();
     let mesh = resolve_mesh(
         meta.labels.as_ref(),
         meta.annotations.as_ref(),

@@ -52,7 +52,8 @@ impl PodOrigin {
         kind: &Descriptor,
         resource: &Value,
     ) -> Option<NamespacedName> {
-        let (name, labels) = (resource["name"].as_str()?, &resource["labels"]);
+        let name = resource["name"].as_str()?;
+        let labels = &resource["labels"];
         if kind.name == Dataplane::DESCRIPTOR.name {
             let (name, namespace) = name.rsplit_once('.')?;
             let is_owned = labels[CLUSTER_LABEL] == gateway_origin(&self.cluster);

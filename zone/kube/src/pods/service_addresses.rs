@@ -25,7 +25,8 @@ pub(super) fn convert_service(
     if routed.is_none() && mesh_services.is_empty() {
         return None;
     }
-    let (meta, labels) = (&service.metadata, json!({ label::ORIGIN: ORIGIN_ZONE }));
+    let meta = &service.metadata;
+    let labels = json!({ label::ORIGIN: ORIGIN_ZONE });
     Some(json!({
         "metadata": { "name": meta.name, "namespace": meta.namespace, "labels": labels },
         "spec": KubernetesService { mesh_services, ..routed.unwrap_or_default() },

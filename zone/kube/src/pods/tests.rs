@@ -234,7 +234,8 @@ fn pod_with_ipv6_address_uses_dual_stack_mode() {
         });
         networking(&pod, &[])["transparentProxying"]["ipFamilyMode"].clone()
     };
-    let (v4, v6) = (json!({ "ip": "10.0.0.7" }), json!({ "ip": "fd00::7" }));
+    let v4 = json!({ "ip": "10.0.0.7" });
+    let v6 = json!({ "ip": "fd00::7" });
     assert_eq!(ip_family_mode(json!([v4])), Value::Null);
     for ips in [json!([v6]), json!([v4, v6])] {
         assert_eq!(ip_family_mode(ips), "DualStack");
@@ -244,7 +245,8 @@ fn pod_with_ipv6_address_uses_dual_stack_mode() {
 #[test]
 fn builtin_gateway_requires_tags_unless_self_registered() {
     let gateway = |tags: Option<&str>, argument: &str| {
-        let (tags, argument) = (tags.map(str::to_owned), argument.to_owned());
+        let tags = tags.map(str::to_owned);
+        let argument = argument.to_owned();
         pod(move |pod| {
             pod["metadata"]["annotations"] = json!({ "kuma.io/gateway": "builtin" });
             if let Some(tags) = tags {
@@ -354,7 +356,8 @@ fn pod_problems_name_their_source() {
 #[test]
 fn service_change_affects_pods_matching_old_or_new_selector() {
     let named = |name: &str, app: &str| {
-        let (name, app) = (name.to_owned(), app.to_owned());
+        let name = name.to_owned();
+        let app = app.to_owned();
         pod(move |pod| {
             pod["metadata"]["name"] = name.into();
             pod["metadata"]["labels"]["app"] = app.into();

@@ -106,9 +106,11 @@ impl PodTokenExchange {
         &self,
         listener: io::Result<UnixListener>,
     ) -> io::Result<std::convert::Infallible> {
-        let (listener, mut requests) = (listener?, JoinSet::new());
+        let listener = listener?;
+        let mut requests = JoinSet::new();
         loop {
-            let ((stream, _), this) = (listener.accept().await?, self.clone());
+            let (stream, _) = listener.accept().await?;
+            let this = self.clone();
             while requests.try_join_next().is_some() {}
             requests.spawn(async move {
                 if let Err(error) = Box::pin(this.answer(stream)).await {
@@ -143,7 +145,8 @@ impl PodTokenExchange {
         let review = reviews.create(&post_params(), &review).await;
         let status = review.map_err(ApiError::from)?.status.unwrap_or_default();
         let bound = BoundPod::from_review(status).map_err(ExchangeError::Rejected)?;
-        let (namespace, name) = (&bound.namespace, &bound.name);
+        let namespace = &bound.namespace;
+        let name = &bound.name;
         let pods = Api::<SlimPod>::namespaced(self.client.clone(), namespace);
         let pod = pods.get_opt(name).await.map_err(ApiError::from)?;
         let Some(pod) = pod.filter(|pod| bound.runs_kuma_proxy(pod)) else {
@@ -171,7 +174,8 @@ impl PodTokenExchange {
         }
         self.namespaces.synced().await;
         let labeled = self.namespaces.get(namespace);
-        let (mesh, proxy) = (pod.mesh(labeled.as_deref()), format!("{name}.{namespace}"));
+        let mesh = pod.mesh(labeled.as_deref());
+        let proxy = format!("{name}.{namespace}");
         let gateway = pod.annotations().get("kuma.io/gateway");
         // The pod controller limits the service of such a pod to its namespace.
         let role = match gateway.map(String::as_str) {

@@ -59,7 +59,8 @@ enum SyncEvent {
 pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + Send {
     let mut queue = BatchQueue::new(CONTROLLER, context.leadership.clone());
     for &kind in &context.kinds {
-        let (client, resource) = (context.client.clone(), api_resource(kind));
+        let client = context.client.clone();
+        let resource = api_resource(kind);
         let (api, config) = match core_secret_selector(kind) {
             Some(selector) => (
                 Api::namespaced_with(client, &context.origin.namespace, &resource),
@@ -70,7 +71,8 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
         let events = context.scope.watch_custom(api, config, &context.readiness);
         queue.add_stream(events.map(move |event| SyncEvent::Objects(kind, Box::new(event))));
     }
-    let (mut followed, cluster) = (context.kinds.clone(), context.origin.cluster.clone());
+    let mut followed = context.kinds.clone();
+    let cluster = context.origin.cluster.clone();
     // A colocated zone gets its Meshes from the global control plane, but objects wait for them.
     if !followed.contains(&&Mesh::DESCRIPTOR) {
         followed.push(&Mesh::DESCRIPTOR);
@@ -162,8 +164,10 @@ mod tests {
 
     #[test]
     fn colocated_zone_receives_kinds_that_global_rejects() {
-        let (global, zone) = (Mode::Global, Mode::Zone("east".to_owned()));
-        let (gateway, dataplane) = (&MeshGateway::DESCRIPTOR, &Dataplane::DESCRIPTOR);
+        let global = Mode::Global;
+        let zone = Mode::Zone("east".to_owned());
+        let gateway = &MeshGateway::DESCRIPTOR;
+        let dataplane = &Dataplane::DESCRIPTOR;
         assert_eq!(target_mode(gateway, &global, Some(&zone)), &global);
         assert_eq!(target_mode(dataplane, &global, Some(&zone)), &zone);
         assert_eq!(target_mode(dataplane, &global, None), &global);

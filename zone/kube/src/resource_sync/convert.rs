@@ -221,11 +221,10 @@ mod tests {
                 "mesh": "default", "spec": { "conf": {} }, "status": { "ready": ready },
             })
         };
-        let (first, second) = (object("1", "a", false), object("2", "b", true));
-        let (first, second) = (
-            convert(&MeshGateway::DESCRIPTOR, first),
-            convert(&MeshGateway::DESCRIPTOR, second),
-        );
+        let first = object("1", "a", false);
+        let second = object("2", "b", true);
+        let first = convert(&MeshGateway::DESCRIPTOR, first);
+        let second = convert(&MeshGateway::DESCRIPTOR, second);
         assert_eq!(first.document, second.document);
         assert_eq!(
             (second.generation, &second.status["ready"]),

@@ -66,7 +66,8 @@ impl Replica {
             is_leader.send_replace(value);
             telemetry::set_leader(value);
         };
-        let (mut controllers, mut last_term) = (JoinSet::new(), Term::default());
+        let mut controllers = JoinSet::new();
+        let mut last_term = Term::default();
         loop {
             let on_wait = |error: Option<&str>| match error {
                 Some(error) => hold.explain(error),
@@ -138,7 +139,8 @@ impl Replica {
         started: &Started,
         leadership: &Leadership,
     ) -> JoinSet<()> {
-        let (flags, client) = (&self.flags, leadership.fence_client(&self.client));
+        let flags = &self.flags;
+        let client = leadership.fence_client(&self.client);
         let mut tasks = JoinSet::new();
         if let Some(stateful_set) = &flags.stateful_set {
             tasks.spawn(join_tokens::run(
@@ -167,7 +169,8 @@ impl Replica {
         let (Some(zone), Some(namespaces)) = (clients.zone(), &started.namespaces) else {
             return tasks;
         };
-        let (namespace, ca) = (flags.namespace.clone(), zone.ca.clone());
+        let namespace = flags.namespace.clone();
+        let ca = zone.ca.clone();
         tasks.spawn(ca_publisher::publish(client.clone(), namespace, ca));
         let copier = GatewayCopier {
             scope: self.scope.clone(),
@@ -193,7 +196,8 @@ impl Replica {
         started: &Started,
         leadership: &Leadership,
     ) -> JoinSet<()> {
-        let (client, origin) = (leadership.fence_client(&self.client), &started.origin);
+        let client = leadership.fence_client(&self.client);
+        let origin = &started.origin;
         let mut tasks = JoinSet::new();
         let readiness = WatchReadiness {
             process: self.readiness.clone(),

@@ -30,7 +30,9 @@ pub(crate) fn start(
 ) -> Arc<SetOnce<String>> {
     let mut hold = ReadinessHold::new(readiness, "webhook");
     let ca = Arc::new(SetOnce::new());
-    let (flags, client, stop) = (flags.clone(), client.clone(), tasks.shutdown().token());
+    let flags = flags.clone();
+    let client = client.clone();
+    let stop = tasks.shutdown().token();
     let published = Arc::clone(&ca);
     tasks.spawn("webhook", TaskRule::ESSENTIAL, async move {
         let listening = stop.run_until_cancelled(listen_with_retry(&flags, &client, &hold));

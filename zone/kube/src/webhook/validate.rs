@@ -161,7 +161,8 @@ fn invalid(message: &str) -> Box<Status> {
 
 /// Returns a status with one cause for each violation.
 fn invalid_fields<'a>(violations: impl Iterator<Item = &'a Violation>) -> Box<Status> {
-    let (mut messages, mut causes) = (Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut causes = Vec::new();
     for violation in violations {
         messages.push(violation.to_string());
         causes.push(StatusCause {

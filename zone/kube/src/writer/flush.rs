@@ -71,7 +71,8 @@ impl ControlPlaneWriter {
     where
         F: Future<Output = Result<Option<Value>, E>>,
     {
-        let (mut readable, mut documents) = (Vec::new(), Vec::new());
+        let mut readable = Vec::new();
+        let mut documents = Vec::new();
         for keys in keys.chunks(MAX_CONCURRENT_READS) {
             let reads: Vec<_> = keys.iter().cloned().map(read).collect();
             for (key, result) in keys.iter().zip(join_all(reads).await) {

@@ -273,8 +273,8 @@ impl Fixture {
     /// Returns the response body from the diagnostics port of the `torii-kube` on `host`.
     pub(crate) fn diagnostics(&self, host: u8, path: &str) -> Result<String, String> {
         let get = || -> std::io::Result<String> {
-            let (mut stream, mut response) =
-                (TcpStream::connect((self.ip(host), 5690))?, String::new());
+            let mut stream = TcpStream::connect((self.ip(host), 5690))?;
+            let mut response = String::new();
             write!(stream, "GET {path} HTTP/1.0\r\n\r\n")?;
             stream.read_to_string(&mut response)?;
             Ok(response)
@@ -294,10 +294,8 @@ impl Fixture {
 
     /// Returns the sum of the series of `torii_kube_{name}` whose labels contain `labels`.
     pub(crate) fn metric(&self, host: u8, name: &str, labels: &str) -> Result<f64, String> {
-        let (text, name) = (
-            self.diagnostics(host, "/metrics")?,
-            format!("torii_kube_{name}"),
-        );
+        let text = self.diagnostics(host, "/metrics")?;
+        let name = format!("torii_kube_{name}");
         let series = text.lines().filter_map(|line| line.rsplit_once(' '));
         let series =
             series.filter(|(key, _)| key.split('{').next() == Some(&name) && key.contains(labels));
@@ -312,7 +310,8 @@ impl Fixture {
     }
 
     fn start_api_server(&mut self) {
-        let (bin_dir, ip) = (self.bin_dir.clone(), self.ip(1));
+        let bin_dir = self.bin_dir.clone();
+        let ip = self.ip(1);
         let key = Ca::generate("accounts", torii_runtime::clock::now()).unwrap();
         std::fs::write(self.path("accounts.key"), key.key_pem()).unwrap();
         std::fs::write(self.path("accounts.crt"), key.certificate_pem()).unwrap();
@@ -368,7 +367,8 @@ impl Fixture {
     }
 
     fn zone_arguments(&self, host: u8) -> String {
-        let (ip, global) = (self.ip(host), self.ip(2));
+        let ip = self.ip(host);
+        let global = self.ip(2);
         format!(
             "zone run --name east --address {ip} --token-file east.token --global-address grpcs://{global}:5685"
         )
@@ -401,7 +401,8 @@ impl Fixture {
 
     fn spawn_torii_kube(&mut self, host: u8, flags: &str) {
         let token = self.run("create token torii-kube -n torii-system");
-        let (name, ip) = (format!("kube-{host}"), self.ip(host));
+        let name = format!("kube-{host}");
+        let ip = self.ip(host);
         let config = kubeconfig(&self.ip(1), token.trim(), self.proxy_url.as_deref());
         std::fs::write(self.path(&name), config).unwrap();
         let mut command = self.command(
@@ -421,7 +422,8 @@ impl Fixture {
         for (file, bytes) in secret.data.unwrap() {
             std::fs::write(self.path(&file), bytes.0).unwrap();
         }
-        let (ip, zone) = (self.ip(host), self.ip(3));
+        let ip = self.ip(host);
+        let zone = self.ip(3);
         self.run(&format!(
             r#"patch pod {pod} --subresource=status -p {{"status":{{"podIP":"{ip}"}}}}"#
         ));

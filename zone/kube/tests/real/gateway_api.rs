@@ -141,7 +141,8 @@ fn zone_follows_namespace_labels_services_and_secrets() {
     fixture.zone("delete backendservice web.team", "").unwrap();
     fixture.wait_for(services, |list| list.contains("192.0.2.1"));
 
-    let (now, day) = (torii_runtime::clock::now(), Duration::from_secs(86_400));
+    let now = torii_runtime::clock::now();
+    let day = Duration::from_secs(86_400);
     let ca = Ca::generate("ca", now).unwrap();
     let site = ca.issue("site", ["web.test"], day, now).unwrap();
     std::fs::write(fixture.path("site.crt"), site.certificate_pem).unwrap();

@@ -49,7 +49,8 @@ fn control_plane_stores_and_rejects_what_the_api_server_does() {
             ));
         }
     }
-    let (accepted, rejected) = (expected.len(), objects.len() - expected.len());
+    let accepted = expected.len();
+    let rejected = objects.len() - expected.len();
     println!("{accepted} objects were accepted, and {rejected} rejected");
     assert!(accepted > 300 && rejected > 300);
     assert!(differences.is_empty(), "{}", differences.join("\n"));

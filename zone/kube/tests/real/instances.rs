@@ -83,10 +83,8 @@ fn instances_cause_no_requests_at_rest_and_change_one_by_one() {
     // configurations once a minute.
     let requests = || {
         let routine = [r#""replace""#, r#""watch""#, r#""get""#];
-        let (text, prefix) = (
-            fixture.diagnostics(KUBE, "/metrics").unwrap(),
-            "torii_kube_api_requests_total",
-        );
+        let text = fixture.diagnostics(KUBE, "/metrics").unwrap();
+        let prefix = "torii_kube_api_requests_total";
         let series = text.lines().filter(|line| {
             line.starts_with(prefix) && !routine.iter().any(|verb| line.contains(verb))
         });

@@ -20,7 +20,8 @@ const MAX_LISTS: f64 = 80.0;
 
 /// Serves one connection of an HTTP proxy that requires the password `p@ss` and delays the handshake.
 async fn tunnel(client: TcpStream) -> io::Result<()> {
-    let (mut client, mut head) = (BufReader::new(client), String::new());
+    let mut client = BufReader::new(client);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await? > 0 {}
     if let (Some(target), true) = (head.split(' ').nth(1), head.contains("Basic dXNlcjpwQHNz")) {
         let mut server = TcpStream::connect(target).await?;

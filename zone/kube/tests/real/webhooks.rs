@@ -22,7 +22,8 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
     let labels = json!({ "kuma.io/sidecar-injection": "enabled", "kuma.io/mesh": "east" });
     let namespace = json!({ "metadata": { "name": "shop", "labels": labels } });
     let namespace: Namespace = serde_json::from_value(namespace).unwrap();
-    let (namespaces, params) = (Api::all(client.clone()), PostParams::default());
+    let namespaces = Api::all(client.clone());
+    let params = PostParams::default();
     namespaces.create(&params, &namespace).await.unwrap();
 
     let pods = Api::<Pod>::namespaced(client, "shop");

@@ -102,7 +102,8 @@ pub(crate) fn report_removed(
         };
         report.error(location, field, reason);
     };
-    let (resource, first_field) = (&first.resource, &first.field);
+    let resource = &first.resource;
+    let first_field = &first.field;
     let reason = format!("{first_field} of {resource} is not served, because this {noun} {cause}");
     error(template, field, reason);
     for (source, what) in removed {

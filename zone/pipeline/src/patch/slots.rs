@@ -129,7 +129,8 @@ fn drops_policies(before: &XdsResource, after: &XdsResource) -> bool {
     if !before.filters.restricts() {
         return false;
     }
-    let (before, after) = (configured_filters(before), configured_filters(after));
+    let before = configured_filters(before);
+    let after = configured_filters(after);
     after.iter().any(|(place, versions)| {
         before.get(place).is_some_and(|generated| {
             versions

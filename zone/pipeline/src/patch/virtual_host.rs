@@ -83,7 +83,8 @@ impl Operation {
 /// Checks for duplicate host names and domains, for which Envoy would reject the whole route
 /// configuration.
 fn check_unique(config: &RouteConfiguration) -> Result<(), String> {
-    let (mut names, mut domains) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut domains = BTreeSet::new();
     for host in &config.virtual_hosts {
         if !names.insert(&host.name) {
             return Err(format!(

@@ -63,7 +63,9 @@ impl<'a> OutboundRenderer<'a> {
         &self,
         keys: &'k BTreeSet<OutboundKey>,
     ) -> Option<Vec<(&'k OutboundKey, XdsResource)>> {
-        let (mut all, mut report, mut has_endpoints) = (Vec::new(), Diagnostics::default(), true);
+        let mut all = Vec::new();
+        let mut report = Diagnostics::default();
+        let mut has_endpoints = true;
         for key in keys {
             key.for_each_listener(self.sidecar.view, self.features.ipv6, |outbound| {
                 for (name, endpoints) in self.sidecar.outbound_endpoints(outbound, &mut report) {

@@ -28,11 +28,10 @@ pub(super) struct RenderedOutbounds {
 
 impl RenderedOutbounds {
     pub(super) fn new(view: &SidecarView, features: &DataplaneFeatures) -> Self {
-        let (mut snapshot, mut report) = (XdsSnapshot::new(), Diagnostics::default());
-        let (renderer, mut cache) = (
-            OutboundRenderer::new(view, features),
-            OutboundCache::default(),
-        );
+        let mut snapshot = XdsSnapshot::new();
+        let mut report = Diagnostics::default();
+        let renderer = OutboundRenderer::new(view, features);
+        let mut cache = OutboundCache::default();
         for key in OutboundKey::all(view, &mut report) {
             let rendered = renderer.render(&key);
             cache.insert(key, rendered, &mut snapshot);
@@ -332,7 +331,8 @@ fn only_endpoints_changed(
         return false;
     };
     let no_cross_mesh = before.cross_mesh.is_empty() && after.cross_mesh.is_empty();
-    let (before, after) = (&before.upstreams, &after.upstreams);
+    let before = &before.upstreams;
+    let after = &after.upstreams;
     let protocol = |upstream: &UpstreamView, name: &str| {
         let service = upstream.services.get(name)?;
         (!service.endpoints.is_empty()).then_some(service.protocol)
@@ -410,7 +410,8 @@ fn replace_listener(
         let split = split_listener(&listener);
         split.unwrap_or_else(|| vec![(TypeUrl::Listener, Arc::new(listener))])
     };
-    let (before, after) = (to_ecds(before), to_ecds(after));
+    let before = to_ecds(before);
+    let after = to_ecds(after);
     for (type_url, resource) in &before {
         let mut others = after.iter();
         if !route_users.contains_key(resource.name.as_str())

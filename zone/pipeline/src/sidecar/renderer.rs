@@ -82,7 +82,8 @@ impl SidecarRenderer {
                 && view.changes_since(&last.view).is_some()
         });
         let mut own_resources = last.map(|last| last.own).unwrap_or_else(|| {
-            let (identity, features) = (inputs.identity.as_deref(), &inputs.features);
+            let identity = inputs.identity.as_deref();
+            let features = &inputs.features;
             let mut resources =
                 OwnResources::new(&view, identity, features, &Records::new(), cache);
             resources.snapshot =

@@ -218,7 +218,8 @@ fn reachable_services_limit_addresses() {
         "DualStack",
         &format!("DualStack, reachableServices: [{SHOP}]"),
     );
-    let (shop, cart) = (service("shop", 2, ""), service("cart", 3, ""));
+    let shop = service("shop", 2, "");
+    let cart = service("cart", 3, "");
     let rendered = render(&[
         client,
         pod("shop", 2, true),
@@ -268,10 +269,8 @@ fn endpoints(rendered: &Rendered) -> Vec<String> {
         .flat_map(|locality| locality["lbEndpoints"].as_array().unwrap());
     let describe = |endpoint: &Value| {
         let socket = &endpoint["endpoint"]["address"]["socketAddress"];
-        let (ip, weight) = (
-            socket["address"].as_str().unwrap(),
-            &endpoint["loadBalancingWeight"],
-        );
+        let ip = socket["address"].as_str().unwrap();
+        let weight = &endpoint["loadBalancingWeight"];
         format!("{ip}:{} x{weight}", socket["portValue"])
     };
     all.map(describe).collect()

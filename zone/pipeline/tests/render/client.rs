@@ -412,7 +412,8 @@ fn filters_after(steps: &[(&str, bool)]) -> Vec<String> {
 /// restart.
 #[test]
 fn service_keeps_last_protocol_without_instances() {
-    let (http, tcp) = ("http_connection_manager", "tcp_proxy");
+    let http = "http_connection_manager";
+    let tcp = "tcp_proxy";
     let database = BACKEND.replace("protocol: http", "protocol: tcp");
     let steps = [
         (KONG, true),

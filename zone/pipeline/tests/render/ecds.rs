@@ -297,7 +297,8 @@ fn sidecar_destination_change_does_not_resend_listeners() {
         assert_eq!(rendered.errors, []);
         split_sidecar_listeners(&rendered.resources)
     };
-    let (before, after) = (sent(""), sent(", version: v2"));
+    let before = sent("");
+    let after = sent(", version: v2");
     let changed_names = |type_url| -> Vec<_> {
         let changed = before.of_type(type_url).filter(|resource| {
             let after = after.get(type_url, &resource.name).unwrap();

@@ -389,7 +389,8 @@ fn bad_input_is_reported_and_no_change_of_policy_touches_another_listener() {
         let found = rendered.resources.get(TypeUrl::Listener, name);
         found.map(|listener| listener.body.clone())
     };
-    let (http, port) = ("edge.ns:TCP:8080", "edge.ns:failover:15443");
+    let http = "edge.ns:TCP:8080";
+    let port = "edge.ns:failover:15443";
     let before = [http, port].map(|name| listener(&zone, name).unwrap());
     zone.put(&policy(
         "Gateway",

@@ -160,13 +160,15 @@ fn check_kind(kind: &KindEntry, cases: &[Case], exceptions: &[Exception]) -> Vec
 
 #[test]
 fn every_field_has_effect_or_warning() {
-    let (cases, exceptions) = (fixture::cases(), fixture::exceptions());
+    let cases = fixture::cases();
+    let exceptions = fixture::exceptions();
     // Users cannot write internal kinds, and writing a stored-only kind causes a warning.
     let kinds = registry::KINDS
         .iter()
         .filter(|kind| kind.descriptor.access != Access::Internal && !kind.is_stored_only());
     let problems: Vec<String> = thread::scope(|scope| {
-        let (cases, exceptions) = (&cases, &exceptions);
+        let cases = &cases;
+        let exceptions = &exceptions;
         let checks = kinds.map(|kind| scope.spawn(move || check_kind(kind, cases, exceptions)));
         let checks: Vec<_> = checks.collect();
         let results = checks.into_iter().map(|check| check.join().unwrap());

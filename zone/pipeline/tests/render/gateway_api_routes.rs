@@ -34,10 +34,8 @@ impl Zone {
             group: GroupRenderer::with_host_tables(),
             caches: Caches::default(),
         };
-        let (certificate, key) = (
-            include_str!("../tls/prime256v1.crt"),
-            include_str!("../tls/prime256v1.key"),
-        );
+        let certificate = include_str!("../tls/prime256v1.crt");
+        let key = include_str!("../tls/prime256v1.key");
         zone.write(&secret("cert", certificate, key), true);
         zone.write(&service("a", &["7000"]), true);
         zone.write(&gateway(&format!("listeners: [{listeners}]")), true);
@@ -118,10 +116,8 @@ fn route_changes_only_table_of_its_host() {
 
     zone.write(&host(999, "a"), true);
     let added = zone.render();
-    let (table, scope) = (
-        "Route edge.ns:TCP:80:*:h999.com",
-        "ScopedRoute edge.ns/TCP/80/h999.com",
-    );
+    let table = "Route edge.ns:TCP:80:*:h999.com";
+    let scope = "ScopedRoute edge.ns/TCP/80/h999.com";
     assert_eq!(changed(&before.resources, &added.resources), [table, scope]);
     let others = hosts(&zone)
         .into_iter()
@@ -289,10 +285,8 @@ fn hostnames_that_no_certificate_matches_are_reported_until_it_is_replaced() {
     ];
     assert_eq!(reported(&mut zone), expected);
 
-    let (certificate, key) = (
-        include_str!("../tls/rsa-2048.crt"),
-        include_str!("../tls/rsa-2048.key"),
-    );
+    let certificate = include_str!("../tls/rsa-2048.crt");
+    let key = include_str!("../tls/rsa-2048.key");
     zone.write(&secret("cert", certificate, key), true);
     assert_eq!(reported(&mut zone), ["prime256v1.ns spec.hostnames"]);
 }

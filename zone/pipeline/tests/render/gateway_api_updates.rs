@@ -141,7 +141,8 @@ impl Zone {
             name: "gw".to_owned(),
         };
         let view = self.index.view(&id).unwrap();
-        let (rendered, fresh) = (self.renderer.render(&view), render_gateway(&view));
+        let rendered = self.renderer.render(&view);
+        let fresh = render_gateway(&view);
         assert_eq!(
             (&rendered.errors, &rendered.notes),
             (&fresh.errors, &fresh.notes)

@@ -174,7 +174,8 @@ fn ipv6_vips_mirror_ipv4_only_in_dual_stack_mode() {
                     .replace(address, "HERE")
             })
         };
-        let (v4_chains, v6_chains) = (chains(&v4), chains(&format!("[{v6}]")));
+        let v4_chains = chains(&v4);
+        let v6_chains = chains(&format!("[{v6}]"));
         assert!(v4_chains.is_some());
         assert_eq!(v6_chains, v4_chains.filter(|_| is_redirected));
     }

@@ -51,7 +51,8 @@ fn lookup<'a>(document: &'a Value, field: &str) -> Option<&'a Value> {
         let Some((name, index)) = segment.split_once('[') else {
             return value.get(segment);
         };
-        let (items, index) = (value.get(name)?.as_array()?, index.strip_suffix(']')?);
+        let items = value.get(name)?.as_array()?;
+        let index = index.strip_suffix(']')?;
         match index.parse::<usize>() {
             Ok(index) => items.get(index),
             Err(_) => items.iter().find(|item| item["name"] == index),
@@ -123,7 +124,8 @@ fn new_routes(before: &ir::Gateway, after: &ir::Gateway) -> Vec<String> {
         let hosts = gateway.route_tables.values().flat_map(|table| &table.hosts);
         hosts.flat_map(|host| host.routes.clone()).collect()
     };
-    let (before, mut after) = (routes(before), routes(after));
+    let before = routes(before);
+    let mut after = routes(after);
     after.retain(|route| !before.iter().any(|old| Arc::ptr_eq(old, route)));
     after.iter().map(|route| route.id.to_string()).collect()
 }
@@ -147,7 +149,8 @@ fn assert_change_replaces_only_its_own_nodes(kind: &str, route: fn(usize, &str) 
     let gateway = "type: Dataplane\nname: gw\nnetworking: {address: 10.0.0.1, gateway: {type: BUILTIN, tags: \
         {kuma.io/service: gw}}}\n---\ntype: MeshGateway\nname: gw\nselectors: [{match: {kuma.io/service: gw}}]\n\
         conf: {listeners: [{port: 80, protocol: HTTP}]}\n";
-    let (mut index, mut translator) = (Index::new(""), Translator::default());
+    let mut index = Index::new("");
+    let mut translator = Translator::default();
     let mut apply = |documents: &str| {
         index.apply(changes(&parse_resources(documents).0));
         let id = ProxyId {

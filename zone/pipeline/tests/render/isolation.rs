@@ -43,7 +43,8 @@ fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
     let kinds = registry::KINDS.iter().filter(|kind| {
         kind.is_safe_for_tenants() || kind.descriptor.name == Dataplane::DESCRIPTOR.name
     });
-    let (mut effective, mut uncovered) = (Vec::new(), Vec::new());
+    let mut effective = Vec::new();
+    let mut uncovered = Vec::new();
     for kind in kinds {
         let name = kind.descriptor.name;
         let mut generator = Generator::new(seed, name);
@@ -53,7 +54,9 @@ fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
         } else {
             cases
         };
-        let (mut tried, mut accepted, mut with_effect) = (0, 0, 0);
+        let mut tried = 0;
+        let mut accepted = 0;
+        let mut with_effect = 0;
         while tried < wanted || with_effect == 0 && tried < MAX_CASES_WITHOUT_EFFECT {
             tried += 1;
             let Some(object) = generator.object(kind) else {

@@ -63,7 +63,8 @@ fn take_tags_removal(route: &mut Map<String, Value>) -> bool {
     let removed = removed.as_array_mut().unwrap();
     let before = removed.len();
     removed.retain(|name| name != TAGS_HEADER);
-    let (after, found) = (removed.len(), removed.len() < before);
+    let after = removed.len();
+    let found = removed.len() < before;
     if after == 0 {
         route.remove("requestHeadersToRemove");
     }
@@ -91,7 +92,8 @@ fn split_prefix(route: Value) -> Vec<Value> {
         return vec![route];
     };
     let root = root.as_str().unwrap();
-    let (mut prefixed, mut exact) = (route.clone(), route);
+    let mut prefixed = route.clone();
+    let mut exact = route;
     for (route, field, path) in [
         (&mut prefixed, "prefix", format!("{root}/")),
         (&mut exact, "path", root.to_owned()),

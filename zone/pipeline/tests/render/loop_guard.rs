@@ -54,7 +54,9 @@ fn endpoints_and_errors(rendered: &Rendered) -> (Vec<String>, String) {
         format!("{host}:{}", socket_address["portValue"])
     });
     let errors = rendered.errors.iter().map(|error| {
-        let (name, field, reason) = (&error.resource.name, &error.field, &error.reason);
+        let name = &error.resource.name;
+        let field = &error.field;
+        let reason = &error.reason;
         format!("{name} {field} {reason}\n")
     });
     (addresses.collect(), errors.collect())
@@ -83,10 +85,8 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
             ("gw.example.com", "10.0.0.1"),
         ];
         let resolved = resolved.map(|(name, address)| (name, address.parse().unwrap()));
-        let (first, second) = (
-            parse_resources(GATEWAY).0,
-            parse_resources(&app(address, port)).0,
-        );
+        let first = parse_resources(GATEWAY).0;
+        let second = parse_resources(&app(address, port)).0;
         let mut orders = Vec::new();
         for (earlier, later) in [(&first, &second), (&second, &first)] {
             let mut index = Index::new("");

@@ -93,7 +93,8 @@ fn served(translation: &Translation) -> Vec<String> {
                 Action::Respond(_) => "respond",
                 Action::Fail(_) => "fail",
             };
-            let (id, service) = (&route.id, target.split('-').next().unwrap());
+            let id = &route.id;
+            let service = target.split('-').next().unwrap();
             format!("{} {}/{} {service}", host.domain, id.resource.name, id.rule)
         })
     });
@@ -219,7 +220,8 @@ fn route_with_invalid_rule_falls_back_to_last_known_good_version() {
         let document = http(("r", GATEWAY, to), &[rule(prefix, &backend("blue"))]);
         parse_resources(&document).0.remove(0)
     };
-    let (good, bad) = (version(ANY, "/"), version(ANY, "relative"));
+    let good = version(ANY, "/");
+    let bad = version(ANY, "relative");
     assert!(is_needed(&good, &bad));
     assert!(!is_needed(&bad, &good));
     assert!(!is_needed(

@@ -223,7 +223,8 @@ fn service_of_another_zone_is_reached_through_all_its_ingresses() {
     let service = "default_shop_sales_west_msvc_80";
     let client = web_to("kind: MeshService, labels: {kuma.io/zone: west}, port: 80");
     for routing in ["", "routing: {zoneEgress: true}"] {
-        let (first, second) = (west_ingress(1), west_ingress(2));
+        let first = west_ingress(1);
+        let second = west_ingress(2);
         let local = instance(1, "shop", "Ready");
         let rendered = render(&[
             &mesh(routing),
@@ -388,7 +389,8 @@ fn invalid_certificate_is_reported_with_its_field() {
 
 #[test]
 fn mode_and_reachable_backends_decide_target_of_cluster_ip() {
-    let (tag, generated) = ("shop_sales_svc_80", "default_shop_sales__msvc_80");
+    let tag = "shop_sales_svc_80";
+    let generated = "default_shop_sales__msvc_80";
     let kubernetes = format!(
         "type: KubernetesService\nname: shop.sales\nspec: {{clusterIPs: [10.96.0.2], ports: [{{port: 80, service: {tag}}}], meshes: [default]}}\n---\n\
          type: MeshService\nname: shop.sales\nlabels: {{kuma.io/display-name: shop, k8s.kuma.io/namespace: sales}}\n\
@@ -396,10 +398,8 @@ fn mode_and_reachable_backends_decide_target_of_cluster_ip() {
     );
     let by_name = "reachableBackends: {refs: [{kind: MeshService, name: shop, namespace: sales}]}";
     let by_labels = "reachableBackends: {refs: [{kind: MeshService, labels: {k8s.kuma.io/namespace: sales}, port: 80}]}";
-    let (none, by_tag) = (
-        "reachableBackends: {}",
-        "reachableServices: [shop_sales_svc_80]",
-    );
+    let none = "reachableBackends: {}";
+    let by_tag = "reachableServices: [shop_sales_svc_80]";
     for (mode, reachable, expected) in [
         ("Disabled", "", Some(tag)),
         ("Everywhere", "", Some(generated)),

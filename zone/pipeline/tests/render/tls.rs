@@ -110,7 +110,8 @@ fn socket_json(socket: &TransportSocket) -> Value {
 #[ignore = "needs Envoy"]
 fn envoy_accepts_every_valid_certificate() {
     let envoy = envoy();
-    let (mut secrets, mut sockets) = (Vec::new(), Vec::new());
+    let mut secrets = Vec::new();
+    let mut sockets = Vec::new();
     for (certificate, key) in [
         ("rsa-2048.crt", "rsa-2048.key"),
         ("rsa-2048.crt", "rsa-2048-pkcs1.key"),
@@ -184,11 +185,9 @@ fn envoy_rejects_every_invalid_certificate() {
 #[ignore = "needs Envoy"]
 fn envoy_accepts_every_tls_context() {
     let envoy = envoy();
-    let (ca, certificate, key) = (
-        read_fixture("secp384r1.crt"),
-        read_fixture("prime256v1.crt"),
-        read_fixture("prime256v1.key"),
-    );
+    let ca = read_fixture("secp384r1.crt");
+    let certificate = read_fixture("prime256v1.crt");
+    let key = read_fixture("prime256v1.key");
     let ca = String::from_utf8(ca).unwrap();
     let pair = [certificate, key].concat();
     let server = ServerCertificate::parse(&pair).unwrap();

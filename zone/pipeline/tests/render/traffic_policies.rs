@@ -263,7 +263,8 @@ fn rule_overrides_settings_of_its_outbound() {
     let host = host(&rendered, ":1001");
     assert_eq!(host["retryPolicy"]["numRetries"], 5);
     let routes = host["routes"].as_array().unwrap();
-    let (pay, other) = (&routes[0], &routes.last().unwrap()["route"]);
+    let pay = &routes[0];
+    let other = &routes.last().unwrap()["route"];
     assert_eq!(
         pay["route"],
         json!({"cluster": "api", "timeout": "60s", "idleTimeout": "4s", "retryPolicy": {}})

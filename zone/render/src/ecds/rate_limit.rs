@@ -56,7 +56,8 @@ impl RateLimitFilters {
         let mut filters = [const { Vec::new() }; ECDS_FILTER_COUNT];
         let mut assignments = BTreeMap::new();
         for limit in limits {
-            let (name, limit) = (&*limit.source.resource.name, rate_limit::config(limit));
+            let name = &*limit.source.resource.name;
+            let limit = rate_limit::config(limit);
             let Some(filter) = choose_filter(&filters, name, &limit) else {
                 continue;
             };

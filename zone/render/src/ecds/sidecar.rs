@@ -43,7 +43,8 @@ pub fn split_sidecar_listeners(snapshot: &XdsSnapshot) -> XdsSnapshot {
 /// with the listener's name unless they are [shared](XdsResource::shared_routes). Returns `None` if
 /// there is nothing to extract.
 pub fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
-    let (mut tcp_proxies, mut route_configs) = (Vec::new(), Vec::new());
+    let mut tcp_proxies = Vec::new();
+    let mut route_configs = Vec::new();
     let mut for_draining = Vec::new();
     let body = rewrite_filters(original, |name, config| {
         if config.type_url == TcpProxy::type_url() {

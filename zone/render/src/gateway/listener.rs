@@ -69,8 +69,10 @@ fn render_socket(
         ..AdditionalAddress::default()
     });
 
-    let (mut chains, mut routes, mut clusters, mut secrets) =
-        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut chains = Vec::new();
+    let mut routes = Vec::new();
+    let mut clusters = Vec::new();
+    let mut secrets = Vec::new();
     for chain in served {
         let tls = tls_socket(chain, &gateway.mesh, is_quic);
         secrets.extend(tls.iter().flat_map(|tls| &tls.secrets).cloned());

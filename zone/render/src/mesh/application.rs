@@ -29,7 +29,8 @@ const PASSTHROUGH_SOURCE_V6: &str = "::6";
 
 /// Builds the Envoy cluster for an inbound.
 pub fn render(inbound: &ir::Inbound) -> XdsResource {
-    let (chain, workload) = (&inbound.chain, &inbound.application);
+    let chain = &inbound.chain;
+    let workload = &inbound.application;
     let timeouts = &workload.timeouts;
     let ip = workload.address.parse::<IpAddr>();
     let discovery = if ip.is_ok() {

@@ -19,7 +19,8 @@ const TLS_INSPECTOR_TIMEOUT_MILLIS: u32 = 500;
 
 /// Builds the Envoy listener for an inbound.
 pub fn render(inbound: &ir::Inbound, reuse_port: bool) -> XdsResource {
-    let (chain, (chains, secrets)) = (&inbound.chain, filter_chains(inbound));
+    let chain = &inbound.chain;
+    let (chains, secrets) = filter_chains(inbound);
     let is_permissive = inbound.mtls == MtlsMode::Permissive;
     let logs_sni = inbound.mtls == MtlsMode::Strict && access_log::reads_server_name(&chain.logs);
     let mut permissions = chain

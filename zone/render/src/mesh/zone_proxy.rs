@@ -40,7 +40,9 @@ const CONNECT_TIMEOUT_MILLIS: u32 = 3_000;
 /// Renders the listener, the clusters and their endpoints. `system_ca` is the path of the trust store
 /// on the proxy's host.
 pub fn render(proxy: &ir::ZoneProxy, system_ca: &str) -> XdsSnapshot {
-    let (mut snapshot, mut chains, mut secrets) = (XdsSnapshot::new(), Vec::new(), Vec::new());
+    let mut snapshot = XdsSnapshot::new();
+    let mut chains = Vec::new();
+    let mut secrets = Vec::new();
     let address = proxy.address.as_deref();
     for route in &proxy.routes {
         let mut filter_chain = FilterChain {

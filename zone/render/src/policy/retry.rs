@@ -67,10 +67,8 @@ pub fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHost]) {
 /// changed the list. A request belongs to only one virtual cluster, so the user's would not get
 /// the requests with safe methods, and their names would be read as retry conditions.
 pub fn release_virtual_clusters(host: &mut VirtualHost) {
-    let (clusters, header) = (
-        safe_method_clusters(),
-        condition_header(VIRTUAL_CLUSTER_NAME),
-    );
+    let clusters = safe_method_clusters();
+    let header = condition_header(VIRTUAL_CLUSTER_NAME);
     if host.virtual_clusters == clusters {
         return;
     }

@@ -114,7 +114,8 @@ fn split_table(
     if !table::is_part(&config) || config.ignore_path_parameters_in_path_matching {
         return None;
     }
-    let (mut hosts, mut names) = (LargeHosts::new(), Vec::new());
+    let mut hosts = LargeHosts::new();
+    let mut names = Vec::new();
     let body = wire::rewrite_fields(&original.body, &[tag::table::VIRTUAL_HOSTS], |encoded| {
         let mut host = LargeHost::read(encoded, &mut known, limits)?;
         // Envoy rejects a duplicate domain. Its tables would replace those of the first host.

@@ -108,7 +108,8 @@ fn changing_one_host_updates_only_its_route_configuration() {
         let hosts = [host(&["*"], ""), host(&["a"], route_name), host(&["b"], "")];
         snapshot_with(hosts.into())
     };
-    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    let mut tables = ScopedRouteTables::default();
+    let mut listeners = ScopedListeners::default();
     let before = tables.convert(&hosts(""), &mut listeners);
     let after = tables.convert(&hosts("new"), &mut listeners);
     for (type_url, resource) in after.iter() {
@@ -171,7 +172,8 @@ fn is_scoped(snapshot: &XdsSnapshot) -> bool {
 
 #[test]
 fn listener_switches_at_thresholds_and_both_forms_stay_current() {
-    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    let mut tables = ScopedRouteTables::default();
+    let mut listeners = ScopedListeners::default();
     for (count, scoped) in [
         (49, false),
         (50, true),
@@ -198,7 +200,8 @@ fn listener_switches_at_thresholds_and_both_forms_stay_current() {
 
 #[test]
 fn listener_with_large_host_switches_at_thresholds() {
-    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    let mut tables = ScopedRouteTables::default();
+    let mut listeners = ScopedListeners::default();
     for (count, scoped) in [
         (999, false),
         (1000, true),

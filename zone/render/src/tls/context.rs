@@ -195,10 +195,8 @@ pub(crate) fn failover_client(tls: &ir::MeshTls) -> TlsSocket {
 }
 
 fn mesh_client_socket(tls: &ir::MeshTls, resumes_sessions: bool) -> TlsSocket {
-    let (identity, ca) = (
-        SecretName::identity(&tls.own_mesh),
-        SecretName::ca(&tls.peer_mesh),
-    );
+    let identity = SecretName::identity(&tls.own_mesh);
+    let ca = SecretName::ca(&tls.peer_mesh);
     let mut common = mesh_context(&identity, &ca, uri_matchers(&tls.peer_ids));
     common.tls_params = tls.limits.as_ref().map(mesh_parameters);
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];

@@ -285,7 +285,8 @@ impl ZonePlanner {
         let Some(features) = self.snapshots.features(id) else {
             return Some("it is not connected");
         };
-        let (name, problems) = (id.to_string(), self.engine.traffic_health.problems());
+        let name = id.to_string();
+        let problems = self.engine.traffic_health.problems();
         let codes = [ProblemCode::TrafficNotCounted, ProblemCode::ReportInvalid];
         let is_silent = problems.iter().any(|problem| {
             problem.proxy == name && codes.iter().any(|code| problem.code == code.as_str())
@@ -305,7 +306,8 @@ impl ZonePlanner {
         let mut notes = Vec::new();
         let sampled = self.traffic.uptime();
         if sampled < SAMPLE_WINDOW {
-            let (zone, seconds) = (&self.zone, sampled.as_secs());
+            let zone = &self.zone;
+            let seconds = sampled.as_secs();
             notes.push(format!(
                 "Zone {zone} started {seconds} s ago, and has no samples from before."
             ));

@@ -185,7 +185,8 @@ async fn invalid_certificate_falls_back_to_last_known_good_across_restart() {
 #[tokio::test]
 async fn invalid_inline_certificates_fall_back_to_last_known_good() {
     let resources = |certificate: &str, ca: &str, path: &str| {
-        let (certificate, ca) = (BASE64.encode(certificate), BASE64.encode(ca));
+        let certificate = BASE64.encode(certificate);
+        let ca = BASE64.encode(ca);
         format!(
             "type: MeshGateway
 name: gw
@@ -268,7 +269,8 @@ networking:
   tls: {enabled: true, clientCert: {secret: chain}, clientKey: {secret: key}}",
         )
         .await;
-    let (old, new) = (certificate("client"), certificate("client"));
+    let old = certificate("client");
+    let new = certificate("client");
     let both = [secret("chain", &old.0), secret("key", &old.1)];
     fixture.put(&both.join("\n---\n")).await;
     let before = fixture.render();
@@ -329,7 +331,8 @@ async fn certificate_takes_effect_when_it_becomes_valid() {
         params.not_before =
             rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(start.unsigned_abs());
         let key = rcgen::KeyPair::generate().unwrap();
-        let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+        let chain = params.self_signed(&key).unwrap().pem();
+        let key = key.serialize_pem();
         let spec = serde_json::json!({ "certificate": chain, "key": key });
         format!(
             "{}\n---\n{{type: TLSSecret, name: site.shop, spec: {spec}}}",
@@ -348,7 +351,8 @@ async fn certificate_takes_effect_when_it_becomes_valid() {
     );
     assert_eq!(fixture.saved_versions(), ["of-a", "site.shop"]);
 
-    let (view, now) = (fixture.store.view(), clock::now().as_second());
+    let view = fixture.store.view();
+    let now = clock::now().as_second();
     let (updates, next) = plan_release(&view, now);
     assert!(updates.is_empty());
     let (updates, next) =

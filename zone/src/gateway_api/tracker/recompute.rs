@@ -36,7 +36,8 @@ impl StatusTracker {
                 gateway.is_none_or(|gateway| uses(gateway, key, object, listener, resource))
             })
         };
-        let (id, since) = (&object.id, object.since);
+        let id = &object.id;
+        let since = object.since;
         let status = if id.is_route() {
             let configured = resolved.parents.iter().map(|parent| {
                 let gateway = accepting_gateway(parent)?;
@@ -165,7 +166,8 @@ impl StatusTracker {
         let section = parent.parent_ref.section_name.as_ref();
         let reference = route_ref(key)?;
         let invalid = [false, true].into_iter().find_map(|global| {
-            let (kind, name) = (kind.into(), name.clone());
+            let kind = kind.into();
+            let name = name.clone();
             self.invalid_listeners
                 .get(&ApiObjectId { kind, name, global })
         });

@@ -128,7 +128,8 @@ impl DnsTracker {
         revision: Revision,
     ) {
         let empty = XdsSnapshot::new();
-        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
         for name in snapshot.changed_since(TypeUrl::Cluster, previous.unwrap_or(&empty)) {
             match snapshot
                 .get(TypeUrl::Cluster, name)
@@ -239,7 +240,8 @@ mod tests {
             resolution: Unverified,
             updated_at: now,
         };
-        let (old, new) = (["old.test".to_owned()], ["new.test".to_owned()]);
+        let old = ["old.test".to_owned()];
+        let new = ["new.test".to_owned()];
         for (evidence, is_answered, early, late) in [
             (Evidence::Hosts(&new), false, Some(Resolved), Resolved),
             (Evidence::Hosts(&old), false, None, Unresolved),

@@ -147,7 +147,8 @@ fn summarize_service(
     (mesh, service): (String, Arc<str>),
     all: &[(UnhealthyEndpoint, Instance)],
 ) -> Option<DegradedService> {
-    let (mut unhealthy, mut down_for_all) = (BTreeSet::new(), BTreeSet::new());
+    let mut unhealthy = BTreeSet::new();
+    let mut down_for_all = BTreeSet::new();
     let mut failing: BTreeMap<ProxyId, BTreeSet<InstanceId>> = BTreeMap::new();
     let mut avoided = BTreeSet::new();
     for (endpoint, instance) in all {

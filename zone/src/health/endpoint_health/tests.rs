@@ -98,8 +98,10 @@ const SHOP: &str = "shop-0123456789abcdef";
 
 #[test]
 fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
-    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
-    let (first, second) = (tracker.open(&id("gw-1")), tracker.open(&id("gw-2")));
+    let tracker = EndpointHealthTracker::default();
+    let index = default_index();
+    let first = tracker.open(&id("gw-1"));
+    let second = tracker.open(&id("gw-2"));
     let half = [cluster(
         SHOP,
         &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)],
@@ -134,7 +136,8 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
 
 #[test]
 fn endpoint_health_is_shared_across_clusters() {
-    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
+    let tracker = EndpointHealthTracker::default();
+    let index = default_index();
     let gateway = tracker.open(&id("gw-1"));
     let other = "shop-fedcba9876543210";
     gateway.report(
@@ -155,7 +158,8 @@ fn endpoint_health_is_shared_across_clusters() {
 
 #[test]
 fn service_without_healthy_endpoints_is_outage() {
-    let (tracker, index) = (EndpointHealthTracker::default(), default_index());
+    let tracker = EndpointHealthTracker::default();
+    let index = default_index();
     let gateway = tracker.open(&id("gw-1"));
     let all = [
         cluster(SHOP, &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)]),
@@ -187,7 +191,8 @@ fn not_ready_inbound_is_not_reported() {
 
 #[test]
 fn stale_endpoints_are_dropped() {
-    let (tracker, mut index) = (EndpointHealthTracker::default(), default_index());
+    let tracker = EndpointHealthTracker::default();
+    let mut index = default_index();
     let gateway = tracker.open(&id("gw-1"));
     let failing = [cluster("cart", &[("10.0.0.3", 80, 0, 5)])];
     gateway.report(&failing, at(1));
@@ -254,7 +259,8 @@ fn failure_clears_when_hostname_moves_to_working_address() {
     let external = crate::testing::resource(
         "type: ExternalService\nmesh: default\nname: pay\ntags: {kuma.io/service: pay}\nnetworking: {address: 'pay.example.com:80'}",
     );
-    let (tracker, mut index) = (EndpointHealthTracker::default(), default_index());
+    let tracker = EndpointHealthTracker::default();
+    let mut index = default_index();
     index.apply([(external.key.clone(), Some(external.into()))]);
     let gateway = tracker.open(&id("gw-1"));
     gateway.report(&[cluster("pay", &[("10.1.0.1", 80, 0, 5)])], at(1));

@@ -21,7 +21,8 @@ use super::{Channel, ConnectError, Liveness, open_channel};
 use crate::config::{ZoneConfig, ZoneFlags};
 
 async fn connect(config: &ZoneConfig) -> Result<Channel, ConnectError> {
-    let (trust_bundle, liveness) = (TrustBundle::default(), Liveness::default());
+    let trust_bundle = TrustBundle::default();
+    let liveness = Liveness::default();
     open_channel(config, &trust_bundle, &config.globals[0], &liveness).await
 }
 
@@ -77,7 +78,8 @@ async fn certificate_without_address_is_accepted_only_for_configured_name() {
     let tls = server_config(identity.unwrap(), ClientAuth::None).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (stop, options) = (CancellationToken::new(), ServeOptions::new("test"));
+    let stop = CancellationToken::new();
+    let options = ServeOptions::new("test");
     tokio::spawn(serve_tls(listener, tls, axum::Router::new(), stop, options));
     for (san, accepted) in [(None, false), (Some("other"), false), (Some("sync"), true)] {
         let flags = ZoneFlags {

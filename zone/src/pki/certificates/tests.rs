@@ -247,11 +247,9 @@ async fn due_certificate_of_disconnected_proxy_is_dropped() {
     assert!(issued.is_some());
     hours.store(9, Ordering::Relaxed);
 
-    let (store, snapshots, endpoint_health) = (
-        state.store.clone(),
-        SnapshotCache::default(),
-        EndpointHealthTracker::default(),
-    );
+    let store = state.store.clone();
+    let snapshots = SnapshotCache::default();
+    let endpoint_health = EndpointHealthTracker::default();
     let (engine, _handle) = Engine::new(
         "east",
         store,

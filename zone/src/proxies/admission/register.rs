@@ -138,8 +138,8 @@ impl ProxyAdmission {
             spec_address(id, spec).map_err(|error| auth_error_status(id, &error.into()))
         };
         let previous = replica::last_submitted(view, id);
-        let (submitted_address, stored_address) =
-            (parse_address(&resource.spec)?, parse_address(&stored.spec)?);
+        let submitted_address = parse_address(&resource.spec)?;
+        let stored_address = parse_address(&stored.spec)?;
         let connected = self.snapshots.is_connected(id);
         Ok(decide(
             NameClaim {

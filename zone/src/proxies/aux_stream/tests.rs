@@ -166,7 +166,8 @@ async fn all_services_reject_requests_that_bypass_authentication() {
 async fn duplicate_proxy_does_not_replace_load_reports() {
     let zone = TestZone::synced().await;
     let (lrs, _) = services(&zone);
-    let (dataplane, proxy_token) = (gateway("gw", "edge"), token("gw"));
+    let dataplane = gateway("gw", "edge");
+    let proxy_token = token("gw");
     let _stream = connect(&zone, &dataplane, &proxy_token).await;
     let first = authenticated(
         &zone,
@@ -238,7 +239,8 @@ async fn all_streams_end_when_access_is_revoked() {
     for revocation in [Revocation::ChangeService, Revocation::DeleteKey] {
         let zone = TestZone::synced().await;
         let (lrs, hds) = services(&zone);
-        let (dataplane, token) = (gateway("gw", "edge"), service_token("edge"));
+        let dataplane = gateway("gw", "edge");
+        let token = service_token("edge");
         let ads = connect(&zone, &dataplane, &token).await;
         let reports = authenticated(
             &zone,

@@ -212,7 +212,8 @@ fn other_rollout_or_stored_verdict_keeps_stable_version() {
 
 #[test]
 fn waiting_rollout_is_not_overtaken_while_it_measures_baseline() {
-    let (mut waiting, mut running) = (attempt(&json!([{}])), attempt(&json!([{}])));
+    let mut waiting = attempt(&json!([{}]));
+    let mut running = attempt(&json!([{}]));
     assert_eq!(zone_holder([&waiting, &running].into_iter()), None);
     run(&mut running, true);
     run(&mut waiting, false);

@@ -31,7 +31,8 @@ fn changes(edited_at: Option<u64>, traffic: impl Fn(u64) -> ProxySeries) -> Vec<
         source: Some(resource.field("")),
         ..ir::Gateway::default()
     };
-    let (mut detector, mut before) = (FailureDetector::default(), Vec::new());
+    let mut detector = FailureDetector::default();
+    let mut before = Vec::new();
     let mut changes = Vec::new();
     for now in 0..600 {
         if edited_at == Some(now) {

@@ -275,7 +275,8 @@ fn with_connection_check(
     zone: &str,
     check: Check,
 ) -> ClusterParts {
-    let (mut all, mut resolves_ipv6) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut resolves_ipv6 = None;
     let mut all_use_system_resolver = true;
     for (cluster, endpoints) in inputs {
         match cluster.as_ref().map(|cluster| &cluster.upstream) {

@@ -239,7 +239,9 @@ impl Translator {
             resource: &gateway.key,
         };
         let field = format!("conf.listeners[{}].tls.certificates", listener.index);
-        let (mut names, mut errors, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut errors = Vec::new();
+        let mut hosts = Vec::new();
         let previous = gateway.last_known_good_listener(&listener.spec);
         let previous = previous.map_or(&[][..], certificate::sources);
         for (n, source) in certificate::sources(&listener.spec).iter().enumerate() {

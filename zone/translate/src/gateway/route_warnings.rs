@@ -35,7 +35,8 @@ impl RouteWarnings {
         let mut names: BTreeSet<&Arc<str>> = changes.iter().map(|(name, _)| name).collect();
         if let Some(previous) = previous {
             for (before, after) in previous.listeners.iter().zip(&view.listeners) {
-                let (before, after) = (&before.mismatched_routes, &after.mismatched_routes);
+                let before = &before.mismatched_routes;
+                let after = &after.mismatched_routes;
                 names.extend(before.diff(after).map(|change| match change {
                     DiffItem::Add(name, _) | DiffItem::Remove(name, _) => name,
                     DiffItem::Update { new: (name, _), .. } => name,

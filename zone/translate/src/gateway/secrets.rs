@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn combined_ca_bundle_lists_own_mesh_last() {
-        let (other, local) = (fixture!("rsa-2048.crt"), fixture!("prime256v1.crt"));
+        let other = fixture!("rsa-2048.crt");
+        let local = fixture!("prime256v1.crt");
         let meshes = [("m", local), ("z", other)].map(|(mesh, pem)| {
             let spec = system::Secret {
                 data: Some(pem.into()),

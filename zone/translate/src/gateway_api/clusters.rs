@@ -154,7 +154,8 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
     let mut changed: Vec<_> = services.cloned().map(BackendTarget::Service).collect();
     changed.extend(in_mesh.map(mesh_target));
 
-    let (before, after) = (&previous.view.upstreams, &input.view.upstreams);
+    let before = &previous.view.upstreams;
+    let after = &input.view.upstreams;
     let client_certificate = |input: ApiInput<'_>| {
         input
             .gateway
@@ -275,7 +276,8 @@ fn translate_service(
         let reason = format!("service '{service}': {reason}; {}", outcome(spec));
         (Category::Endpoints, reason)
     });
-    let (upstreams, policies) = (&input.view.upstreams, spec.policy_source);
+    let upstreams = &input.view.upstreams;
+    let policies = spec.policy_source;
     locality::report_untagged_endpoints(upstreams, spec.destination, policies, &mut report);
     for (field, reason) in &service.ignored {
         let location = DiagnosticLocation {

@@ -73,7 +73,8 @@ pub(super) fn server_name(input: ApiInput<'_>, used: &ServicePortUse) -> Option<
 
 /// Returns the failover port, without its clusters. Reports a mesh that cannot have one.
 pub(super) fn port(input: ApiInput<'_>, report: &mut Diagnostics) -> Option<ir::FailoverPort> {
-    let (gateway, failover) = (input.gateway, input.gateway.failover.as_deref()?);
+    let gateway = input.gateway;
+    let failover = input.gateway.failover.as_deref()?;
     let name = format!(
         "{}:failover:{}",
         gateway.meta.name.resource_name(),
@@ -136,7 +137,8 @@ pub(super) fn add_zones(
     (cluster, endpoints): (&mut ir::Cluster, Option<&mut ir::Endpoints>),
     report: &mut Diagnostics,
 ) -> Option<()> {
-    let (policy, zones) = (of(input.view)?, service.failover.as_deref()?);
+    let policy = of(input.view)?;
+    let zones = service.failover.as_deref()?;
     let (Upstream::Service { failover_tls, .. } | Upstream::External { failover_tls, .. }) =
         &mut cluster.upstream
     else {

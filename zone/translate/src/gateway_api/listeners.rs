@@ -65,7 +65,8 @@ pub(super) fn have_changed(old: &[Arc<ResolvedListener>], new: &[Arc<ResolvedLis
 
 /// Returns whether any other input of [`TranslatedPorts`] has changed.
 pub(super) fn have_settings_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
-    let (old_upstreams, upstreams) = (&before.view.upstreams, &after.view.upstreams);
+    let old_upstreams = &before.view.upstreams;
+    let upstreams = &after.view.upstreams;
     !before.api.has_same_policies(after.api)
         || old_upstreams.mesh != upstreams.mesh
         || old_upstreams.externals != upstreams.externals
@@ -83,7 +84,8 @@ impl TranslatedPorts {
             let port = by_port.entry((listener.port, is_udp(listener)));
             port.or_default().push((index, &**listener));
         }
-        let (mut ports, mut report) = (Self::default(), Diagnostics::default());
+        let mut ports = Self::default();
+        let mut report = Diagnostics::default();
         for listener in all {
             report_tls_options(listener.tls_options.as_ref(), &mut report);
         }

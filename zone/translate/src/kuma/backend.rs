@@ -174,7 +174,8 @@ impl UnusableBackend {
         if let Some(reason) = endpoints.no_endpoints {
             return Some(Self::NoEndpoints(reason));
         }
-        let (upstreams, access) = (&view.upstreams, &view.access);
+        let upstreams = &view.upstreams;
+        let access = &view.access;
         if !access.is_used() {
             upstreams.mesh.mtls()?;
             // Offline, the input may simply lack the mesh's permissions.

@@ -203,7 +203,8 @@ pub(crate) fn check_routes(
             .find(|group| hostname::covers(&group.hostname, name));
         serving.is_some_and(|serving| serving.hostname == group.hostname)
     };
-    let (mut any_covered, mut any_uncovered) = (false, false);
+    let mut any_covered = false;
+    let mut any_uncovered = false;
     for (resource, item, names) in group
         .listeners
         .iter()

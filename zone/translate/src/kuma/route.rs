@@ -94,7 +94,8 @@ pub(crate) fn translate<'a>(
     }
     let mesh = context.upstreams.mesh.name.clone();
     let resource = ResourceRef::of::<MeshGatewayRoute>(mesh, route.name.clone());
-    let (mut routes, mut references) = (Vec::new(), Vec::new());
+    let mut routes = Vec::new();
+    let mut references = Vec::new();
     for parsed in rules.into_iter().filter(|rule| !rule.matches.is_empty()) {
         let i = parsed.index;
         let action = match parsed.action {

@@ -23,7 +23,9 @@ pub(crate) fn translate<'a>(
     upstreams: &UpstreamView,
     report: &mut Diagnostics,
 ) -> (Option<ir::TcpRoute>, Vec<(RouteResource, ClusterRef<'a>)>) {
-    let (mut backends, mut destinations, mut references) = (Vec::new(), Vec::new(), Vec::new());
+    let mut backends = Vec::new();
+    let mut destinations = Vec::new();
+    let mut references = Vec::new();
     for (_, listener) in &group.listeners {
         if let Some(configured) = policy_routes.tcp(listener.index) {
             report_zero_weights(configured, &group.routes, report);

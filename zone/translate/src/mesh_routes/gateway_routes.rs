@@ -147,7 +147,8 @@ fn replace(
     let start = old.iter().zip(new).take_while(is_same).count();
     let ends = old[start..].iter().rev().zip(new[start..].iter().rev());
     let end = ends.take_while(is_same).count();
-    let (range, added) = (start..old.len() - end, &new[start..new.len() - end]);
+    let range = start..old.len() - end;
+    let added = &new[start..new.len() - end];
     let removed: Vec<_> = old.splice(range, added.iter().cloned()).collect();
     let only_in = |these: &[Arc<TargetRefPolicy>], others: &[Arc<TargetRefPolicy>], is_added| {
         let others: BTreeSet<_> = others.iter().map(Arc::as_ptr).collect();

@@ -61,7 +61,8 @@ pub(crate) fn report_route(
         let reason = "has no effect: no selected listener has a matching protocol (MeshHTTPRoute needs HTTP or HTTPS, MeshTCPRoute needs TCP or TLS)";
         return report.note_in(NO_EFFECT, location, "spec.targetRef", reason);
     }
-    let (mut unmatched, mut any_matched) = (Vec::new(), !is_http_route);
+    let mut unmatched = Vec::new();
+    let mut any_matched = !is_http_route;
     for (i, item) in gateway_items(route) {
         http_rule::valid_rules(route, i, true, ALL_LISTENERS, report);
         for (n, name) in hostnames(item).into_iter().enumerate() {
@@ -90,7 +91,8 @@ pub(crate) fn report_route(
 
 /// Reports the MeshGatewayRoutes of the listeners that a MeshHTTPRoute or MeshTCPRoute took over.
 pub(crate) fn report_replaced(view: &GatewayGroupView, report: &mut Diagnostics) {
-    let (mut replaced, mut kept) = (BTreeMap::new(), Vec::new());
+    let mut replaced = BTreeMap::new();
+    let mut kept = Vec::new();
     for listener in view.listeners.iter().filter(|item| !item.routes.is_empty()) {
         let Some((policy, _)) = strongest_item(listener) else {
             kept.push(&listener.routes);

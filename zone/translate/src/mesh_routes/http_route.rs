@@ -25,7 +25,8 @@ pub(crate) fn translate<'a>(
     report: &mut Diagnostics,
 ) -> (Vec<ir::Route>, Vec<(&'a RouteBackend, ClusterRef<'a>)>) {
     let merged = &host_rule.merged;
-    let (filters, origin) = (&merged.filters, &merged.origin);
+    let filters = &merged.filters;
+    let origin = &merged.origin;
     let mut references = Vec::new();
     let action = if let Some(spec) = &filters.redirect {
         Action::Redirect(redirect(spec, default_port(spec, context)))

@@ -28,7 +28,8 @@ impl SidecarTranslator<'_> {
     ) -> Option<(ir::Outbound, OutboundTarget)> {
         let resolver = self.resolver()?;
         let target = resolver.target(outbound, report)?;
-        let (name, protocol) = (outbound.listener_name(), resolver.protocol(&target));
+        let name = outbound.listener_name();
+        let protocol = resolver.protocol(&target);
         let source = match outbound.index {
             Some(index) => self
                 .dataplane()
@@ -127,7 +128,8 @@ impl SidecarTranslator<'_> {
             let (upstream, info) = resolver.destination_info(weighted)?;
             // External endpoints are part of the cluster, and a pod's cluster has none.
             (info.kind != UpstreamKind::External && weighted.pod_protocol.is_none()).then(|| {
-                let (name, tags) = (&weighted.cluster, &weighted.destination);
+                let name = &weighted.cluster;
+                let tags = &weighted.destination;
                 let source = policy_source(resolver, outbound, &target);
                 (
                     name.clone(),

@@ -76,7 +76,8 @@ impl<'a> ServedOutbound<'a> {
             has_service,
         } = self.pod?;
         let kind = if has_service { "routed" } else { "direct" };
-        let (protocol, service) = (protocol.as_str(), self.service);
+        let protocol = protocol.as_str();
+        let service = self.service;
         Some(format!("outbound:pods:{kind}:{protocol}:{service}").into())
     }
 

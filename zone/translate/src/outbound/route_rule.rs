@@ -66,7 +66,8 @@ pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, ir::
         matcher
             .headers
             .retain(|header| names.insert(header.name.clone()));
-        let (paths, rule) = (paths(&matcher.path, filters.path.as_ref()), rule.clone());
+        let paths = paths(&matcher.path, filters.path.as_ref());
+        let rule = rule.clone();
         paths.into_iter().map(move |(path, rewrite)| {
             let source = merged.origin.match_source(index);
             let matcher = HttpMatch {

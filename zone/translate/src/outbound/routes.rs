@@ -43,7 +43,8 @@ impl<'a> OutboundRoutes<'a, '_> {
         traffic_route: Option<&'a Policy<TrafficRoute>>,
         report: &mut Diagnostics,
     ) -> Option<OutboundTarget> {
-        let (matched, outbound) = (self.matched, self.outbound);
+        let matched = self.matched;
+        let outbound = self.outbound;
         let http_routes = matched.of_kind::<MeshHTTPRoute>();
         let tcp_routes = matched.of_kind::<MeshTCPRoute>();
         if http_routes.is_empty() && tcp_routes.is_empty() {
@@ -104,7 +105,8 @@ impl<'a> OutboundRoutes<'a, '_> {
     fn http_target(&self, layers: &[Layer<'a>], report: &mut Diagnostics) -> OutboundTarget {
         let listener = self.outbound.listener_name();
         // Both are ordered from strongest to weakest.
-        let (mut keys, mut origins) = (Vec::new(), BTreeMap::<_, Vec<RuleOrigin>>::new());
+        let mut keys = Vec::new();
+        let mut origins = BTreeMap::<_, Vec<RuleOrigin>>::new();
         for layer in layers.iter().rev() {
             for (key, origin) in
                 http_rule::valid_rules(layer.policy, layer.item.index, false, &listener, report)
@@ -116,7 +118,8 @@ impl<'a> OutboundRoutes<'a, '_> {
             }
         }
         let mut target = OutboundTarget::direct(self.outbound);
-        let (mut rules, mut has_default) = (Vec::new(), true);
+        let mut rules = Vec::new();
+        let mut has_default = true;
         for key in keys {
             let Some(merged) = MergedRule::new(&origins[&key], self.upstreams) else {
                 continue;
@@ -124,7 +127,8 @@ impl<'a> OutboundRoutes<'a, '_> {
             let is_forwarded = merged.filters.redirect.is_none()
                 && !report_zero_weights(&merged.backends, &listener, report);
             let mut usable = |backend| self.http_backend(backend, &mut target.consulted, report);
-            let (mut destinations, mut mirrors) = (Vec::new(), Vec::new());
+            let mut destinations = Vec::new();
+            let mut mirrors = Vec::new();
             if is_forwarded {
                 let backends = merged.backends.iter().filter(|backend| backend.weight > 0);
                 destinations.extend(backends.filter_map(&mut usable));
@@ -192,7 +196,8 @@ impl<'a> OutboundRoutes<'a, '_> {
     /// Connections stay with the outbound's own service if the rule is invalid or has no usable
     /// backend, unless all backends have weight 0.
     fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget {
-        let (listener, item) = (self.outbound.listener_name(), layer.item.index);
+        let listener = self.outbound.listener_name();
+        let item = layer.item.index;
         let backends = tcp_route::backends(layer.policy, item, self.upstreams, &listener, report);
         let backends = backends.unwrap_or_default();
         let mut destinations = Vec::new();
@@ -238,7 +243,8 @@ impl<'a> OutboundRoutes<'a, '_> {
             xds_name: "all outbounds",
             resource: &old.key,
         };
-        let (key, kind) = (&new.key, new.kind);
+        let key = &new.key;
+        let kind = new.kind;
         let reason = format!(
             "is ignored for some services because {key} selects the sidecar: convert it to a {kind}"
         );

@@ -122,7 +122,8 @@ impl<'a> PolicyContext<'a> {
         &self,
         report: &mut Diagnostics,
     ) -> Option<Merged<'a, K::Conf>> {
-        let (matched, destination) = (self.matched(), self.backends.first()?.service);
+        let matched = self.matched();
+        let destination = self.backends.first()?.service;
         let PolicyScope::Outbound { service, .. } = self.scope else {
             return Merged::new(self.gateway_layers::<K>(report));
         };

@@ -37,7 +37,8 @@ impl OutboundTraffic {
         protocol: Protocol,
         report: &mut Diagnostics,
     ) -> Self {
-        let (policies, client) = (resolver.policies, resolver.policies.client);
+        let policies = resolver.policies;
+        let client = resolver.policies.client;
         let zone_failover = target.destinations().any(|weighted| {
             let Some((upstream, _)) = resolver.destination_info(weighted) else {
                 return false;

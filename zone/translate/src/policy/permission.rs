@@ -326,7 +326,8 @@ fn access_rules(
         problems.extend(invalid);
         return AccessRules::deny_all(source);
     }
-    let (mut by_tags, mut by_identity) = (Vec::new(), Vec::new());
+    let mut by_tags = Vec::new();
+    let mut by_identity = Vec::new();
     for policy in policies.iter().rev() {
         let Some(spec) = policy.spec::<MeshTrafficPermission>() else {
             continue;

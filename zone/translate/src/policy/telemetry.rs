@@ -141,7 +141,8 @@ impl<'a> TelemetryProxy<'a> {
         let backend = self.backends.find(&reference.labels).ok_or(
             "no MeshOpenTelemetryBackend in this mesh has the labels of backendRef: create one, or correct the labels",
         )?;
-        let (key, spec) = (&backend.key, &backend.spec.endpoint);
+        let key = &backend.key;
+        let spec = &backend.spec.endpoint;
         let port = spec
             .port
             .unwrap_or_else(|| CollectorEndpoint::OTLP_PORT.into());

@@ -78,7 +78,8 @@ pub(super) fn for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -
 
 /// Returns the values of a route's Timeouts, or else the defaults.
 fn legacy_for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Timeouts {
-    let (layers, protocol) = (context.legacy_layers::<Timeout>(), context.protocol());
+    let layers = context.legacy_layers::<Timeout>();
+    let protocol = context.protocol();
     if matches!(context.scope, PolicyScope::Outbound { .. }) {
         return Timeouts::for_sidecar(&layers, protocol);
     }
@@ -102,7 +103,8 @@ fn legacy_for_route(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Ti
 
 /// Returns the timeouts of a cluster. A zone egress has no MeshTimeouts.
 pub(crate) fn for_cluster(context: &ClusterContext<'_>) -> ir::Timeouts {
-    let (destination, protocol) = (context.target.destination, context.target.protocol);
+    let destination = context.target.destination;
+    let protocol = context.target.protocol;
     let legacy = match context.legacy() {
         None => Timeouts::for_gateway(&[], protocol),
         Some(source @ PolicySource::Listener(..)) => {

@@ -143,7 +143,8 @@ impl ClusterCache {
         usage: ClusterUse,
         view: &GatewayGroupView,
     ) -> ClusterLease {
-        let (name, destination) = (&reference.cluster, reference.destination);
+        let name = &reference.cluster;
+        let destination = reference.destination;
         let tags = reference.listener_tags;
         let cached = self
             .leased

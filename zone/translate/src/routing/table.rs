@@ -179,7 +179,8 @@ impl TableBuilder<'_> {
             host.unsplit = Some(std::mem::replace(&mut node.routes, split));
         }
 
-        let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
+        let settings = &listener.settings;
+        let has_routes = !node.routes.is_empty();
         node.fallback = if has_routes { None } else { settings.fallback };
         node.common_retry = if has_routes {
             settings.common_retry.clone()

@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn secret_name_includes_key_type_and_source() {
-        let (rsa, ecdsa) = (certificate(RSA, RSA_KEY), certificate(P256, P256_KEY));
+        let rsa = certificate(RSA, RSA_KEY);
+        let ecdsa = certificate(P256, P256_KEY);
         let name = |source| secret_name(&source, &rsa).to_string();
         assert_eq!(
             name(CertificateSource::Secret("echo-example-com-server-cert")),

@@ -251,7 +251,8 @@ impl EndpointValidator<'_> {
         port_field: &str,
         report: &mut Diagnostics,
     ) -> Option<Endpoint> {
-        let (host, port) = (&endpoint.host, endpoint.port);
+        let host = &endpoint.host;
+        let port = endpoint.port;
         let host_field = &*endpoint.source.field;
         let (field, reason) = if !(1..=65_535).contains(&port) {
             (port_field, format!("{port} is not a valid port"))

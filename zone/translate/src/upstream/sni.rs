@@ -41,7 +41,8 @@ pub fn sni(service: &str, tags: &Tags, mesh: &str) -> Result<String, String> {
 /// Returns the server name for a port of a MeshService, MeshExternalService or MeshMultiZoneService
 /// (targetref §5.4).
 pub fn backend_sni(mesh: &str, backend: &CatalogPort) -> String {
-    let (name, port) = (&backend.identity.name, backend.port);
+    let name = &backend.identity.name;
+    let port = backend.port;
     let (name, kind) = match (backend.kind, backend.identity.namespace()) {
         (TargetKind::MeshService, Some(namespace)) => (format!("{name}.{namespace}"), "ms"),
         (TargetKind::MeshService, None) => (name.clone(), "ms"),
@@ -49,7 +50,8 @@ pub fn backend_sni(mesh: &str, backend: &CatalogPort) -> String {
         _ => (name.clone(), "mzms"),
     };
     let hash = fnv1a(&format!("{name};{mesh};"));
-    let (name, mesh) = (truncate_label(&name), truncate_label(mesh));
+    let name = truncate_label(&name);
+    let mesh = truncate_label(mesh);
     format!("a{hash:016x}.{name}.{port}.{mesh}.{kind}")
 }
 

@@ -30,19 +30,22 @@ pub fn egress(
     report: &mut Diagnostics,
 ) -> Option<ir::ZoneProxy> {
     let mut proxy = super::without_routes::<ZoneEgress>(&view.proxy);
-    let (xds_name, resource) = (&*proxy.name, &view.proxy.id.key());
+    let xds_name = &*proxy.name;
+    let resource = &view.proxy.id.key();
     let mut names = ServerNames::new(DiagnosticLocation { xds_name, resource });
     for mesh in &view.meshes {
         let Some(client) = &mesh.sidecar.outbound else {
             continue;
         };
-        let (mesh_name, upstreams) = (&mesh.sidecar.mesh.name, &client.upstreams);
+        let mesh_name = &mesh.sidecar.mesh.name;
+        let upstreams = &client.upstreams;
         // A listener waits for all of its certificates, and this listener serves all meshes, so one
         // missing certificate would block them all.
         let has_certificate = mesh.sidecar.missing_secrets == MissingSecretPolicy::Placeholder
             || has_identity(mesh_name) && mesh.sidecar.ca.is_some();
         for service in &mesh.services {
-            let (name, backend) = (&service.name, upstreams.backends.get(&service.name));
+            let name = &service.name;
+            let backend = upstreams.backends.get(&service.name);
             for tags in &service.subsets {
                 let assigned =
                     names.register(mesh_name, name, backend.map(AsRef::as_ref), tags, report);

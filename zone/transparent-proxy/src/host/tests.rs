@@ -169,8 +169,10 @@ fn parses_ssh_port_from_environment() {
 
 #[test]
 fn nameservers_after_local_forwarder_are_not_redirected() {
-    let (local, local_v6) = ("127.0.0.1:53", "[::1]:53");
-    let (first, second) = ("203.0.113.2:53", "203.0.113.3:53");
+    let local = "127.0.0.1:53";
+    let local_v6 = "[::1]:53";
+    let first = "203.0.113.2:53";
+    let second = "203.0.113.3:53";
     for (servers, expected) in [
         (vec![local, first, second], vec![local]),
         (vec![local, local_v6, first], vec![local, local_v6]),

@@ -151,7 +151,8 @@ fn redirect_all_dns_is_allowed_when_forwarder_user_is_excluded() {
 
 #[test]
 fn redirect_all_dns_is_fatal_with_forwarder_on_host_address() {
-    let (mut all, mut host) = (test_config(), test_host());
+    let mut all = test_config();
+    let mut host = test_host();
     all.dns_redirect = DnsRedirect::All;
     all.nameservers = vec!["10.0.0.1".parse().unwrap()];
     assert_eq!(check(&all, &host), []);
@@ -300,7 +301,8 @@ fn warns_about_published_container_ports() {
 
 #[test]
 fn warns_that_unredirected_ipv6_bypasses_mtls() {
-    let (mut config, mut host) = (test_config(), test_host());
+    let mut config = test_config();
+    let mut host = test_host();
     host.addresses = ["::1", "fe80::1", "fd77::1"]
         .map(|text| text.parse().unwrap())
         .into();

@@ -286,8 +286,10 @@ fn fail_open_redirects_only_while_sidecar_is_alive() {
         start_servers();
         let before = list_ruleset();
         install(&test_config()).unwrap();
-        let (remote, remote_v6) = (format!("{REMOTE_IP}:80"), format!("[{REMOTE_IPV6}]:80"));
-        let (server, server_v6) = (format!("{REMOTE_IP}:53"), format!("[{REMOTE_IPV6}]:53"));
+        let remote = format!("{REMOTE_IP}:80");
+        let remote_v6 = format!("[{REMOTE_IPV6}]:80");
+        let server = format!("{REMOTE_IP}:53");
+        let server_v6 = format!("[{REMOTE_IPV6}]:53");
 
         // Without a sidecar, the host keeps its connectivity and connections to VIPs fail
         // immediately.

@@ -101,7 +101,8 @@ pub(crate) fn serve(address: &str, reply: &'static str) {
         0 => open(),
         user => as_user(user, open),
     };
-    let (tcp, udp) = (tcp.unwrap(), udp.unwrap());
+    let tcp = tcp.unwrap();
+    let udp = udp.unwrap();
     thread::spawn(move || {
         for mut stream in tcp.incoming().flatten() {
             let _ = stream.write_all(reply.as_bytes());

@@ -15,7 +15,8 @@ fn attempt<'a>(client: &'a str, user: &'a str, password: &'a str) -> Attempt<'a>
 #[tokio::test]
 async fn only_current_password_of_listed_user_is_valid() {
     let checker = PasswordChecker::new(1).unwrap();
-    let (old, new) = (hash("old"), hash("new"));
+    let old = hash("old");
+    let new = hash("new");
     for (users, user, password, expected) in [
         (&[("ann", &*old)][..], "ann", "old", Verdict::Valid),
         (&[("ann", &*old)], "ann", "new", Verdict::Invalid),
@@ -35,7 +36,8 @@ async fn only_current_password_of_listed_user_is_valid() {
 
 #[tokio::test]
 async fn only_remembered_password_from_same_address_needs_no_thread() {
-    let (checker, hash) = (PasswordChecker::new(1).unwrap(), hash("right"));
+    let checker = PasswordChecker::new(1).unwrap();
+    let hash = hash("right");
     let users = [("ann", &*hash)];
     checker.check(&users, attempt("a", "ann", "right")).await;
     let at_once = |attempt| checker.begin(&users, attempt).err();
@@ -48,8 +50,10 @@ async fn only_remembered_password_from_same_address_needs_no_thread() {
 /// The test's runtime has one thread, so no check starts before the test waits.
 #[tokio::test]
 async fn flood_fills_its_own_queue_and_takes_turns_with_others() {
-    let (flooded_hash, other) = (hash("right"), hash("right"));
-    let (flooded, calm) = ([("ann", &*flooded_hash)], [("ann", &*other)]);
+    let flooded_hash = hash("right");
+    let other = hash("right");
+    let flooded = [("ann", &*flooded_hash)];
+    let calm = [("ann", &*other)];
     for (level, length) in QUEUE_LENGTHS.into_iter().enumerate() {
         let checker = PasswordChecker::new(1).unwrap();
         let flood = (0..100).map(|number: u8| {
@@ -75,7 +79,8 @@ async fn flood_fills_its_own_queue_and_takes_turns_with_others() {
 
 #[tokio::test]
 async fn equal_attempts_share_one_check() {
-    let (checker, hash) = (PasswordChecker::new(1).unwrap(), hash("right"));
+    let checker = PasswordChecker::new(1).unwrap();
+    let hash = hash("right");
     let users = [("ann", &*hash)];
     let checks = (0..200).map(|_| checker.check(&users, attempt("a", "ann", "right")));
     let verdicts = futures::future::join_all(checks).await;

@@ -249,7 +249,8 @@ fn with_filters(type_url: &str, version: &str, filters: SlotFilters) -> Resource
 
 #[test]
 fn restart_never_serves_table_with_slot_that_lacks_its_filters() {
-    let (none, all) = (SlotFilters::NONE, SlotFilters::ALL);
+    let none = SlotFilters::NONE;
+    let all = SlotFilters::ALL;
     // The second Envoy stops when it has only one of the two.
     for (before, after, received, expected) in [
         (none, all, ROUTE, (vec!["new"], vec![])),

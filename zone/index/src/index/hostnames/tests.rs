@@ -98,7 +98,8 @@ fn change_for(event: &Event) -> Change {
         }
         Event::RemoteServices(services) => {
             let services = services.iter().map(|(mesh, service)| {
-                let (mesh, service) = (MESHES[*mesh], SERVICES[*service]);
+                let mesh = MESHES[*mesh];
+                let service = SERVICES[*service];
                 format!("{{mesh: {mesh}, instances: 1, tags: {{kuma.io/service: {service:?}}}}}")
             });
             let services: Vec<_> = services.collect();

@@ -53,7 +53,8 @@ impl MeshIndex {
         let Some(inputs) = self.sidecar_inputs(name) else {
             return BTreeSet::new();
         };
-        let (tables, proxy) = (&self.tables, inputs.sidecar.unpack(self.id(name)));
+        let tables = &self.tables;
+        let proxy = inputs.sidecar.unpack(self.id(name));
         let routed = tables.backend_services(inputs.matched.iter());
         let listed = if inputs.sidecar.has_backend_refs {
             None
@@ -107,7 +108,8 @@ impl MeshIndex {
         unmatched: &[UnmatchedReference],
         reaches: impl Fn(Option<&str>) -> bool,
     ) -> bool {
-        let (points, tag_sets) = (policy.attachment_points(), proxy.tag_sets());
+        let points = policy.attachment_points();
+        let tag_sets = proxy.tag_sets();
         let (field, selectors) = policy.selector_fields().pop().unwrap_or_default();
         let existing = selectors.iter().enumerate().filter(|(i, _)| {
             unmatched::find(unmatched, policy.key(), &format!("{field}[{i}].match")).is_none()
@@ -145,7 +147,8 @@ impl MeshIndex {
         if !self.may_use_egress() {
             return BTreeSet::new();
         }
-        let (tables, matched) = (&self.tables, self.tables.target_refs.for_egress());
+        let tables = &self.tables;
+        let matched = self.tables.target_refs.for_egress();
         let current = matched.iter().filter(|policy| {
             let selects_external = match required_tags(&policy.target) {
                 Some(tags) => tables.externals.has_match(&tags),

@@ -123,7 +123,8 @@ impl MeshIndex {
         let networking = proxy.spec.networking.iter_mut();
         for outbound in networking.flat_map(|networking| &mut networking.outbound) {
             if let Some(reference) = &outbound.backend_ref {
-                let (catalog, zone) = (&self.tables.catalog, &self.tables.zone);
+                let catalog = &self.tables.catalog;
+                let zone = &self.tables.zone;
                 let resolve = |backend| catalog.resolve(&backend, &proxy.identity, zone).ok();
                 outbound.tags = outbound_backend(reference)
                     .and_then(resolve)

@@ -317,7 +317,8 @@ impl MeshIndex {
         }
         self.hostname_changes.add(HostnameChanges::all());
         for external in before.iter().chain(&new) {
-            let (service, tables) = (&external.service, &self.tables);
+            let service = &external.service;
+            let tables = &self.tables;
             // Its hostname lingers like that of any service. Do not overwrite a protocol recorded
             // for mesh instances of the same service.
             if !tables.externals.contains(service)

@@ -145,7 +145,8 @@ impl MeshIndex {
 
     /// Returns the endpoints of this mesh's cross-mesh gateways for `service` (mesh-traffic §5.3).
     pub(in crate::index) fn cross_mesh_gateways(&self, service: &str) -> Service {
-        let (groups, disconnected) = (self.groups.values(), &self.disconnected);
+        let groups = self.groups.values();
+        let disconnected = &self.disconnected;
         let service_groups = groups.filter(|group| {
             let group_service = group.tags().get(SERVICE);
             group_service.is_some_and(|group_service| group_service == service)

@@ -118,7 +118,8 @@ impl MeshIndex {
     /// Invalidates the sidecars with a route whose backend may now resolve to another service or to none.
     /// The changed service is then no longer among the routed ones, so it does not invalidate them.
     fn invalidate_changed_backends(&mut self, affected: &mut AffectedProxies) {
-        let (catalog, zone) = (&self.tables.catalog, &self.tables.zone);
+        let catalog = &self.tables.catalog;
+        let zone = &self.tables.zone;
         let previous = std::mem::replace(&mut self.target_refs.previous_catalog, catalog.clone());
         let routes = self.tables.target_refs.effective().iter().filter(|route| {
             let mut backends = route.backends.iter();
@@ -160,7 +161,8 @@ impl MeshIndex {
 
     fn match_sidecars(&mut self, changed: &[Arc<TargetRefPolicy>], affected: &mut AffectedProxies) {
         let mut names = std::mem::take(&mut self.target_refs.changed_sidecars);
-        let (table, zone) = (&self.tables.target_refs, &*self.tables.zone);
+        let table = &self.tables.target_refs;
+        let zone = &*self.tables.zone;
         if table.is_empty() && changed.is_empty() && self.target_refs.by_sidecar.is_empty() {
             return;
         }

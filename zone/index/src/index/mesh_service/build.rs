@@ -88,7 +88,8 @@ impl<'a> BackendInputs<'a> {
             for inbound in
                 inbounds.filter(|inbound| target.targets(inbound.endpoint.port, &inbound.name))
             {
-                let (endpoint, tags) = (&inbound.endpoint, spec.selector.dataplane_tags.as_ref());
+                let endpoint = &inbound.endpoint;
+                let tags = spec.selector.dataplane_tags.as_ref();
                 let is_matched =
                     tags.is_some_and(|tags| match_rank(tags, &endpoint.tags).is_some());
                 let is_connected =

@@ -67,7 +67,8 @@ impl GatewaySources {
         let mut clusters = changed_keys(&old.clusters, &new.clusters);
         clusters.extend(changed_keys(&old.endpoints, &new.endpoints));
         for name in clusters {
-            let (before, after) = (cluster_policies(&old, &name), cluster_policies(new, &name));
+            let before = cluster_policies(&old, &name);
+            let after = cluster_policies(new, &name);
             for policy in before.symmetric_difference(&after) {
                 let sign: i64 = if after.contains(policy) { 1 } else { -1 };
                 for (route, count) in self.routes_by_cluster.get(&name).into_iter().flatten() {
@@ -282,7 +283,8 @@ fn changed_keys<V: Clone + PartialEq>(
 fn unshared<'a, T>([old, new]: &[Vec<&'a T>; 2]) -> Vec<(&'a T, i64)> {
     let is_same = |(old, new): &(&&T, &&T)| std::ptr::eq(**old, **new);
     let start = old.iter().zip(new).take_while(is_same).count();
-    let (old, new) = (&old[start..], &new[start..]);
+    let old = &old[start..];
+    let new = &new[start..];
     let end = old
         .iter()
         .rev()

@@ -114,7 +114,8 @@ fn disconnected_cross_mesh_gateway_is_removed_from_endpoints() {
     ] {
         put(&mut index, resource(document));
     }
-    let (client, ingress) = (id("one"), ProxyId::ingress("in"));
+    let client = id("one");
+    let ingress = ProxyId::ingress("in");
     let gateway = ProxyId {
         mesh: "beta".to_owned(),
         name: "g-1".to_owned(),

@@ -168,7 +168,8 @@ fn sidecar_counts_once_destination_of_policy_exists() {
         "{type: MeshTimeout, name: t, spec: {to: [{targetRef: {kind: MeshService, name: orders}, default: {idleTimeout: 1s}}]}}",
         "{type: Timeout, name: t, sources: [{match: {kuma.io/service: '*'}}], destinations: [{match: {kuma.io/service: orders}}]}",
     ] {
-        let (mut index, mut usage) = (index(), PolicyUsage::default());
+        let mut index = index();
+        let mut usage = PolicyUsage::default();
         index.apply([client, policy].map(resource));
         assert!(usage.update_unmatched(&index));
         for name in ["a", "client"] {

@@ -20,7 +20,8 @@ use crate::model::RemoteService;
 impl Targets<'_> {
     /// Checks `spec.targetRef`.
     pub(super) fn top_level(&self, policy: &TargetRefPolicy) -> Option<Mismatch> {
-        let (target, tables) = (&policy.target, self.tables);
+        let target = &policy.target;
+        let tables = self.tables;
         let is_visible = Viewer::of(policy).sees(Some(&target.namespace));
         match target.kind {
             TargetKind::Mesh => None,
@@ -72,7 +73,8 @@ impl Targets<'_> {
 
     /// Returns whether a client or a destination matches `selector`. One for another mesh may.
     pub(super) fn has_tags(&self, selector: &Tags) -> bool {
-        let (tables, service) = (self.tables, named_service(selector));
+        let tables = self.tables;
+        let service = named_service(selector);
         let matches = |tags: &Tags| match_rank(selector, tags).is_some();
         let is_remote = |remote: &Arc<RemoteService>| {
             remote
@@ -160,7 +162,8 @@ impl Targets<'_> {
 
     /// Checks a reference to a MeshGateway that selects no proxy.
     fn missing_mesh_gateway(&self, policy: &TargetRefPolicy) -> Option<Mismatch> {
-        let (target, name) = (&policy.target, &policy.target.name);
+        let target = &policy.target;
+        let name = &policy.target.name;
         let api_gateway = name.rsplit_once('.').and_then(|(name, namespace)| {
             self.tables
                 .api_gateways
@@ -179,7 +182,8 @@ impl Targets<'_> {
 
     fn missing_gateway(&self, policy: &TargetRefPolicy, is_visible: bool) -> Option<Mismatch> {
         let target = &policy.target;
-        let (name, section) = (target.object_name(), &*target.section_name);
+        let name = target.object_name();
+        let section = &*target.section_name;
         if !is_visible && policy.role != PolicyRole::Producer {
             return Some(Mismatch::Explained(format!(
                 "Gateway {name} is not in the policy's namespace. Name a route of this namespace instead"
@@ -214,7 +218,8 @@ impl Targets<'_> {
     }
 
     fn missing_service(&self, policy: &TargetRefPolicy, target: &TargetRef) -> Option<Mismatch> {
-        let (name, tables) = (target.object_name(), self.tables);
+        let name = target.object_name();
+        let tables = self.tables;
         let prefix = format!("{}_{}_svc", name.name, name.namespace);
         let ports = self.backend_ports(&name);
         if has_tag(tables.services.snapshot(), &prefix, target)
@@ -252,7 +257,8 @@ impl Targets<'_> {
         policy: &TargetRefPolicy,
         target: &TargetRef,
     ) -> Option<Mismatch> {
-        let (catalog, zone) = (&self.tables.catalog, &*self.tables.zone);
+        let catalog = &self.tables.catalog;
+        let zone = &*self.tables.zone;
         let ports = catalog.matching(target, &policy.identity, zone);
         // A service tag from Kubernetes also selects the MeshService that its first part names.
         let by_tag = catalog.named(target.name.split('_').next().unwrap_or_default());
@@ -340,7 +346,9 @@ fn missing_route(
     target: &TargetRef,
     is_visible: bool,
 ) -> Option<Mismatch> {
-    let (kind, name, section) = (kind.name(), target.object_name(), &*target.section_name);
+    let kind = kind.name();
+    let name = target.object_name();
+    let section = &*target.section_name;
     let stored = name.resource_name();
     let keys = [copy_name(&stored), stored].map(|name| ResourceRef {
         kind,

@@ -46,7 +46,8 @@ impl<'a> Candidate<'a> {
 
     /// Returns a reference to the candidate from a policy in `zone`.
     fn reference(&self, zone: &str) -> String {
-        let (kind, name) = (self.kind, self.name);
+        let kind = self.kind;
+        let name = self.name;
         let own_zone = self.labels.and_then(|labels| labels.get(label::ZONE));
         match self.namespace {
             // A name finds only the resources of the policy's zone.
@@ -170,7 +171,8 @@ impl Targets<'_> {
 
     /// Returns the objects of `kind`, and of the kinds that it is easily confused with.
     fn candidates(&self, kind: TargetKind) -> Vec<Candidate<'_>> {
-        let (tables, mut all) = (self.tables, Vec::new());
+        let tables = self.tables;
+        let mut all = Vec::new();
         let gateways = tables.api_gateways.values();
         if kind == TargetKind::Dataplane {
             for (name, sidecar) in tables.dataplanes.sidecars() {
@@ -233,7 +235,8 @@ impl Targets<'_> {
 
     /// Returns the tags of the proxies, listeners and services that `viewer` may see.
     fn tags(&self, viewer: Viewer<'_>) -> Pairs<'_> {
-        let (dataplanes, mut pairs) = (&self.tables.dataplanes, Pairs::new());
+        let dataplanes = &self.tables.dataplanes;
+        let mut pairs = Pairs::new();
         for (name, sidecar) in dataplanes.sidecars() {
             if viewer.sees(sidecar.labels.get(label::NAMESPACE)) {
                 pairs.extend(

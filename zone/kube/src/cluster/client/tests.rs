@@ -40,10 +40,12 @@ async fn respond(request: Request<Incoming>) -> Result<Response<axum::body::Body
 /// Starts a TLS server with one protocol, and returns a client that reaches it through the proxy.
 async fn start(protocol: &str, max_streams: u32, keepalive: Keepalive) -> (Client, FaultProxy) {
     torii_auth::tls::install_provider();
-    let (now, hour) = (jiff::Timestamp::now(), Duration::from_secs(3600));
+    let now = jiff::Timestamp::now();
+    let hour = Duration::from_secs(3600);
     let ca = Ca::generate("cluster", now).unwrap();
     let issued = ca.issue("server", ["kubernetes"], hour, now).unwrap();
-    let (chain, key) = (issued.certificate_pem, issued.key_pem);
+    let chain = issued.certificate_pem;
+    let key = issued.key_pem;
     let identity = TlsIdentity::from_pem(chain.as_bytes(), key.as_bytes()).unwrap();
     let tls: Arc<rustls::ServerConfig> = server_config(identity, ClientAuth::None).unwrap();
     let mut tls = Arc::unwrap_or_clone(tls);

@@ -54,7 +54,8 @@ impl Controller {
                 .reports
                 .patch(&key, &self.cache, rejection, clock::now())
             {
-                let (client, events) = (self.context.client.clone(), self.context.events.clone());
+                let client = self.context.client.clone();
+                let events = self.context.events.clone();
                 let restriction = if key.kind.is_restriction() {
                     self.cache.api_object(&key)
                 } else {

@@ -130,7 +130,8 @@ async fn only_the_entries_that_policies_read_are_forwarded() {
         (Kind::OpaqueSecret, Kind::OpaqueSecret, "secretRef"),
         (Kind::ConfigMapData, Kind::ConfigMap, "configMapRef"),
     ] {
-        let (mut cache, data) = (cluster(SyncTarget::Zone), key(data, "a/data"));
+        let mut cache = cluster(SyncTarget::Zone);
+        let data = key(data, "a/data");
         let version = |text: &str| CachedObject::Unread(text.to_owned());
         put_core(&mut cache, key(cached, "a/data"), version("1"));
         put(
@@ -282,10 +283,8 @@ async fn route_and_policy_wait_for_the_watch_of_the_other() {
         }
     });
     let set = |plural: &str, name: &str| objects.lock().unwrap()[plural] = name.into();
-    let (mut gate, mut writer) = (
-        ChangeGate::new(),
-        ControlPlaneWriter::new(Kind::write_order()),
-    );
+    let mut gate = ChangeGate::new();
+    let mut writer = ControlPlaneWriter::new(Kind::write_order());
     let mut round = async |cache: &mut ClusterCache| {
         tokio::time::advance(std::time::Duration::from_secs(5)).await;
         cache.select();
@@ -307,7 +306,8 @@ async fn route_and_policy_wait_for_the_watch_of_the_other() {
             .map(|key| key.name)
             .collect::<Vec<_>>()
     };
-    let (mut cache, nothing) = (cluster(SyncTarget::Zone), [""; 0]);
+    let mut cache = cluster(SyncTarget::Zone);
+    let nothing = [""; 0];
     for gateway in ["a/world", "a/other"] {
         cache.apply(ClusterEvent::Deleted(key(Kind::Gateway, gateway)));
     }
@@ -321,10 +321,8 @@ async fn route_and_policy_wait_for_the_watch_of_the_other() {
 
     // Both are deleted, and the watch of routes is late.
     set("httproutes", "");
-    let (route, policy) = (
-        key(Kind::HttpRoute, "a/web"),
-        key(authorization(), "a/policy"),
-    );
+    let route = key(Kind::HttpRoute, "a/web");
+    let policy = key(authorization(), "a/policy");
     cache.apply(ClusterEvent::Deleted(policy.clone()));
     assert_eq!(round(&mut cache).await, nothing);
     cache.apply(ClusterEvent::Deleted(route.clone()));
@@ -340,7 +338,8 @@ async fn route_and_policy_wait_for_the_watch_of_the_other() {
 
 #[test]
 fn policy_status_has_ancestors_or_conditions_and_keeps_those_of_the_global() {
-    let (mut cache, policy) = (cluster(SyncTarget::Zone), key(authorization(), "a/x"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let policy = key(authorization(), "a/x");
     let spec = "targetRefs: [{ kind: Gateway, name: edge }, { kind: Gateway, name: world }]";
     let world = json!({ "ancestorRef": { "kind": "Gateway", "namespace": "a", "name": "world" }, "controllerName": CONTROLLER });
     let old = json!({ "type": "Accepted", "status": "True", "observedGeneration": 1 });
@@ -376,7 +375,8 @@ fn policy_status_has_ancestors_or_conditions_and_keeps_those_of_the_global() {
 
 #[test]
 fn affected_conditions_displace_no_others_and_disappear() {
-    let (mut cache, set) = (cluster(SyncTarget::Zone), key(Kind::ListenerSet, "a/set"));
+    let mut cache = cluster(SyncTarget::Zone);
+    let set = key(Kind::ListenerSet, "a/set");
     let condition = |name: &str, reason: &str| json!({ "type": name, "status": "True", "reason": reason, "message": "" });
     let affected = |name: &str| condition(&format!("torii.io/{name}Affected"), "Affected");
     let mut before: Vec<_> = (0..6)

@@ -19,7 +19,8 @@ fn service_has_udp_ports_of_the_https_listeners_that_a_policy_selects() {
         let spec = json!({ "targetRefs": [{ "kind": "MeshGateway", "name": "edge", "tags": tags }], "http3": {} });
         let policy = json!({ "type": "ClientTrafficPolicy", "labels": labels, "spec": spec });
         let gateway = GatewayPorts::from_json(gateway.clone(), &PortTarget::of_resource(&policy));
-        let (instance, observed) = (default_instance(), ObservedInstance::default());
+        let instance = default_instance();
+        let observed = ObservedInstance::default();
         let desired = desired_state(
             &instance,
             None,

@@ -143,10 +143,8 @@ fn only_class_opens_host_ports_and_only_for_its_namespaces() {
         .map(|protocol| json!({ "containerPort": 443, "hostPort": 443, "protocol": protocol }));
     assert_eq!(built["pod"]["containers"][0]["ports"], json!(ports));
 
-    let (replicas, budget) = (
-        json!({ "replicas": 2 }),
-        json!({ "disruptionBudget": { "maxUnavailable": 2 } }),
-    );
+    let replicas = json!({ "replicas": 2 });
+    let budget = json!({ "disruptionBudget": { "maxUnavailable": 2 } });
     for (namespace, of_class, of_gateway, expected) in [
         ("bank", &class, &none, "namespace bank may not use"),
         ("shop", &none, &class, "own: spec.daemonSet:"),

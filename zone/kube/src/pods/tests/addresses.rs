@@ -142,10 +142,8 @@ fn every_declared_port_and_published_address_gets_inbound() {
     let dual =
         pod(|pod| pod["status"]["podIPs"] = json!([{ "ip": "10.1.0.7" }, { "ip": "fd00::7" }]));
     let mut service = shop_service(json!([{ "port": 80, "targetPort": "http" }]));
-    let (main, metrics) = (
-        ":8080 shop_sales_svc_80",
-        ":9102 shop_sales_svc_80 container-port",
-    );
+    let main = ":8080 shop_sales_svc_80";
+    let metrics = ":9102 shop_sales_svc_80 container-port";
     assert_eq!(inbounds(&dual, &[service.clone()]), [main, metrics]);
     service.spec.ip_families = vec!["IPv4".to_owned(), "IPv6".to_owned()];
     let second = "fd00::7:8080 shop_sales_svc_80 second-address";

@@ -119,7 +119,8 @@ impl Entry {
         now: Timestamp,
     ) -> Value {
         const ACCEPTED: &str = "Accepted";
-        let (generation, status) = (self.converted.generation, &self.converted.status);
+        let generation = self.converted.generation;
+        let status = &self.converted.status;
         if let Some(problem) = &self.rejection {
             let reason = match problem.status {
                 405 => "ReadOnly",

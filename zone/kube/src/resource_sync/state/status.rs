@@ -69,7 +69,8 @@ impl SyncState {
         events: &EventRecorder,
         now: Timestamp,
     ) -> Vec<(ObjectId, ApiError)> {
-        let (mut updates, mut failed) = (Vec::new(), Vec::new());
+        let mut updates = Vec::new();
+        let mut failed = Vec::new();
         for id in objects {
             let Some(entry) = self.objects.entries.get_mut(&id) else {
                 continue;
@@ -105,7 +106,8 @@ impl SyncState {
             let differs =
                 |(field, value): (&String, &Value)| entry.converted.status[field] != *value;
             if status.as_object().into_iter().flatten().any(differs) {
-                let (client, resource) = (client.clone(), api_resource(entry.kind));
+                let client = client.clone();
+                let resource = api_resource(entry.kind);
                 let api: Api<DynamicObject> = match id.1.as_str() {
                     "" => Api::all_with(client, &resource),
                     namespace => Api::namespaced_with(client, namespace, &resource),

@@ -125,7 +125,8 @@ fn object_with_invalid_metadata_is_written_and_keeps_its_resource() {
 
 #[test]
 fn object_in_system_namespace_wins_name_collision() {
-    let (mut state, kind) = (new_state(), &Dataplane::DESCRIPTOR);
+    let mut state = new_state();
+    let kind = &Dataplane::DESCRIPTOR;
     let object = |namespace: &str, name: &str| json!({ "metadata": { "name": name, "namespace": namespace }, "mesh": "m", "spec": {} });
     let rejected = |state: &mut SyncState| -> Vec<_> {
         state
@@ -134,7 +135,8 @@ fn object_in_system_namespace_wins_name_collision() {
             .map(|result| (result.name, result.rejection.is_some()))
             .collect()
     };
-    let (tenant, system) = (object("shop", "a"), object("torii-system", "a.shop"));
+    let tenant = object("shop", "a");
+    let system = object("torii-system", "a.shop");
     list(&mut state, kind, vec![tenant.clone(), system]);
     assert_eq!(flush(&mut state), ["put Dataplane m/a.shop"]);
     let expected = [("a".to_owned(), true), ("a.shop".to_owned(), false)];

@@ -17,7 +17,8 @@ impl ControlPlaneWriter {
         revision: u64,
         desired: impl Fn(&ResourceKey) -> DesiredState,
     ) -> (Vec<ResourceKey>, Vec<ResourceKey>) {
-        let (mut written, mut deleted) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut deleted = Vec::new();
         self.plan(now, desired);
         while let Some(keys) = self.next_writes(now) {
             self.on_written(&keys, revision);
@@ -140,7 +141,8 @@ fn rejected_documents_are_isolated_in_few_requests() {
         let (mut writer, now) = new_writer();
         enqueue(&mut writer, &keys);
         writer.plan(now, |_| Present);
-        let (mut requests, mut written) = (0, 0);
+        let mut requests = 0;
+        let mut written = 0;
         while let Some(batch) = writer.next_writes(now) {
             requests += 1;
             if batch.iter().any(|key| invalid.contains(key)) {
@@ -331,7 +333,9 @@ fn protected_resource_waits_for_failed_request_and_others_do_not() {
     let (writer, now) = new_writer();
     let mut writer = writer
         .with_protection(|first, second| *first == mesh("shop") && *second == gateway("edge"));
-    let (guard, edge, other) = (mesh("shop"), gateway("edge"), gateway("other"));
+    let guard = mesh("shop");
+    let edge = gateway("edge");
+    let other = gateway("other");
     enqueue(&mut writer, &[guard.clone(), edge.clone(), other.clone()]);
     writer.plan(now, |_| Present);
     writer.on_write_failed(std::slice::from_ref(&guard), Failure::Error, now);

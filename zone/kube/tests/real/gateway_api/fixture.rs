@@ -75,7 +75,8 @@ impl Fixture {
         for (file, bytes) in secret.data.unwrap() {
             std::fs::write(self.path(&file), bytes.0).unwrap();
         }
-        let (ip, zone) = (self.ip(PROXY), self.ip(3));
+        let ip = self.ip(PROXY);
+        let zone = self.ip(3);
         let mut arguments = pod.containers[0].args.iter().flatten();
         let dataplane = arguments
             .find(|argument| argument.starts_with("--dataplane="))
@@ -101,7 +102,8 @@ impl Fixture {
 /// Sends a request for the host of a [`route`] to a proxy, and returns the status code.
 pub(super) fn request(proxy: &str, route: &str, path: &str) -> Result<u16, String> {
     let send = || -> std::io::Result<String> {
-        let (mut stream, mut line) = (TcpStream::connect((proxy, 8080))?, String::new());
+        let mut stream = TcpStream::connect((proxy, 8080))?;
+        let mut line = String::new();
         write!(stream, "GET {path} HTTP/1.1\r\nhost: {route}.test\r\n\r\n")?;
         BufReader::new(stream).read_line(&mut line)?;
         Ok(line)

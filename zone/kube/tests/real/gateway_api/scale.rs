@@ -108,7 +108,8 @@ fn restart_under_traffic(fixture: &mut Fixture, routes: usize) {
         |found| !found,
     );
     let before = resources(fixture);
-    let (proxy, mut numbers) = (fixture.ip(PROXY), (0..routes).rev().cycle());
+    let proxy = fixture.ip(PROXY);
+    let mut numbers = (0..routes).rev().cycle();
     let restart = || {
         fixture.stop("kube-10");
         fixture.kill("zone");

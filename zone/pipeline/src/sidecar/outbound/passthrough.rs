@@ -120,7 +120,8 @@ fn add_outbound(
         None => vec![tcp_proxy_chain(&name)],
         Some(_) if rules.is_empty() => vec![tcp_proxy_chain(BLACKHOLE_CLUSTER)],
         Some(_) => {
-            let (plain, http2) = (name.as_str(), http2.as_str());
+            let plain = name.as_str();
+            let http2 = http2.as_str();
             allowed_destinations::chains(&rules, PassthroughClusters { plain, http2 })
         }
     };

@@ -35,7 +35,8 @@ fn chromium_sends_cross_origin_post_to_rule_with_method_match() {
     let (sender, requests) = channel();
     std::thread::spawn(move || {
         for mut stream in site.incoming().map_while(Result::ok) {
-            let (sender, page) = (sender.clone(), page.clone());
+            let sender = sender.clone();
+            let page = page.clone();
             std::thread::spawn(move || {
                 let lines = echo::read_lines(&mut BufReader::new(&stream))?;
                 write!(

@@ -23,8 +23,8 @@ fn recording_service(name: &str, status: Option<u16>) -> (Value, Receiver<String
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().map_while(Result::ok) {
-            let (sender, mut reader) =
-                (sender.clone(), BufReader::new(stream.try_clone().unwrap()));
+            let sender = sender.clone();
+            let mut reader = BufReader::new(stream.try_clone().unwrap());
             std::thread::spawn(move || {
                 while let Some(mut lines) = echo::read_lines(&mut reader) {
                     let _ = sender.send(lines.remove(0));
@@ -260,7 +260,8 @@ fn cors_answers_preflights_of_rule_with_method_and_header_match() {
     // With and without a route table of the host's own.
     for hostnames in ["h", ""] {
         let mut served = ServedGateway::start(&[gateway(HTTP), route("r", hostnames, &rules)]);
-        let (origin, method) = ("origin=https://x.y.a.com", "access-control-request-method");
+        let origin = "origin=https://x.y.a.com";
+        let method = "access-control-request-method";
         let allowed = "allow-origin=https://x.y.a.com";
         for (line, expected) in [
             (

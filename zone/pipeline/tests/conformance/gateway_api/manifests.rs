@@ -112,7 +112,8 @@ fn explain_names_backend_that_envoy_chooses_for_suite_manifests() {
         let hosts = texts(hosts, &["other.test"]);
         let paths = texts(find(find(matches.clone(), "path"), "value"), &["/"]);
         let methods = texts(find(matches.clone(), "method"), &["GET"]);
-        let (headers, query) = (pairs("headers"), pairs("queryParams"));
+        let headers = pairs("headers");
+        let query = pairs("queryParams");
         let mut served = ServedGateway::start(&documents);
         let mut outcomes = BTreeSet::new();
         for _ in 0..REQUESTS {

@@ -123,8 +123,8 @@ fn collect_leaves<'a>(
             Value::Object(_) | Value::Array(_) if has_fields(schema) => {}
             Value::Array(items) if has_fields(&schema["items"]) => {
                 for (index, item) in items.iter().enumerate() {
-                    let (path, item_pointer) =
-                        (format!("{path}[]"), format!("{field_pointer}/{index}"));
+                    let path = format!("{path}[]");
+                    let item_pointer = format!("{field_pointer}/{index}");
                     collect_leaves(&schema["items"], item, &path, &item_pointer, found);
                 }
             }

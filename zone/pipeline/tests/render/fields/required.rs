@@ -21,7 +21,8 @@ fn remove(document: &mut Value, path: &str) -> Option<()> {
 
 #[test]
 fn resource_without_required_field_is_rejected() {
-    let (mut tried, mut accepted) = (BTreeSet::new(), BTreeSet::new());
+    let mut tried = BTreeSet::new();
+    let mut accepted = BTreeSet::new();
     for case in fixture::cases() {
         let kind = registry::by_name(case.kind()).unwrap();
         let mut fields = schema::fields(&schema::universal(kind));

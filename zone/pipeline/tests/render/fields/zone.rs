@@ -132,7 +132,8 @@ impl<'a> Zone<'a> {
     }
 
     fn mesh(&self) -> String {
-        let (name, spec) = (&self.subject.key.name, &self.subject.spec);
+        let name = &self.subject.key.name;
+        let spec = &self.subject.spec;
         let mesh = Mesh::decode(spec.clone()).unwrap();
         let ca = mesh_ca::enabled_backend(&mesh).map(|backend| {
             let parsed = mesh_ca::parse_backend(name, 0, backend).ok();
@@ -155,10 +156,8 @@ impl<'a> Zone<'a> {
         let access = all.filter(|one| access_role::is_kind(one.key.kind.as_str()));
         let policy = AccessPolicy::new(access.map(|one| (&one.key, &*one.spec)));
         let alice = policy.permissions(&Identity::user("alice".to_owned(), Vec::new()));
-        let (zone, tags) = (
-            Mode::Zone("east".to_owned()),
-            BTreeMap::from([("team".to_owned(), vec!["a".to_owned()])]),
-        );
+        let zone = Mode::Zone("east".to_owned());
+        let tags = BTreeMap::from([("team".to_owned(), vec!["a".to_owned()])]);
         let may_create = |one: &Arc<Resource>| {
             let target = Target::written(&one.key, &one.labels, &one.spec, &zone);
             alice.allows(AccessVerb::Create, &target)

@@ -71,8 +71,11 @@ fn traffic(zone: &mut Zone) -> BTreeMap<String, torii_ir::TrafficPolicy> {
 
 #[test]
 fn policy_applies_only_to_what_it_names_and_its_namespace_owns() {
-    let (gateway, route) = ("Gateway, name: edge", "HTTPRoute, name: app");
-    let (shop, both, neither) = ([true, false], [true, true], [false, false]);
+    let gateway = "Gateway, name: edge";
+    let route = "HTTPRoute, name: app";
+    let shop = [true, false];
+    let both = [true, true];
+    let neither = [false, false];
     #[rustfmt::skip]
     let cases = [
         ("ns", "Mesh, proxyTypes: [Gateway]", "Mesh", both),
@@ -179,11 +182,10 @@ fn reference_that_matches_nothing_is_reported() {
 
 #[test]
 fn counts_follow_policies_of_routes_and_clusters() {
-    let (gateway, route) = ("Gateway, name: edge", "HTTPRoute, name: app");
-    let (all, of_route) = (
-        timeout("ns", gateway, "Mesh", 1),
-        timeout("shop", route, "Mesh", 2),
-    );
+    let gateway = "Gateway, name: edge";
+    let route = "HTTPRoute, name: app";
+    let all = timeout("ns", gateway, "Mesh", 1);
+    let of_route = timeout("shop", route, "Mesh", 2);
     let limits = "connectionLimits: {maxConnections: 1}";
     let breaker = policy(
         "MeshCircuitBreaker",
@@ -201,7 +203,8 @@ fn counts_follow_policies_of_routes_and_clusters() {
         "Mesh",
         "http: {numRetries: 0}",
     );
-    let (mut zone, mut usage) = (shared_gateway(), PolicyUsage::default());
+    let mut zone = shared_gateway();
+    let mut usage = PolicyUsage::default();
     let id = zone.index.proxies().next().unwrap().clone();
     for (document, exists, expected) in [
         (&all, true, "t1.ns 2 1"),

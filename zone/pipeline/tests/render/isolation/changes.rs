@@ -43,7 +43,8 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
     if is_only_tenants(before) {
         return check_confined("", after);
     }
-    let (old, new) = (parts(before), parts(after));
+    let old = parts(before);
+    let new = parts(after);
     if let Some(lost) = old
         .iter()
         .find(|part| !new.contains(part) && !is_only_tenants(part))

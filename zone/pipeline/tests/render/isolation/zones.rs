@@ -104,7 +104,9 @@ impl TenantObject {
     }
 
     fn document(&self, namespace: &str) -> Value {
-        let (kind, name, spec) = (self.kind.descriptor.name, &self.name, &self.spec);
+        let kind = self.kind.descriptor.name;
+        let name = &self.name;
+        let spec = &self.spec;
         if gateway_api::is_kind(kind) {
             return json!({"type": kind, "name": format!("{name}.{TENANT}"), "spec": spec});
         }
@@ -283,7 +285,8 @@ impl Zones {
         added: Vec<Resource>,
         must_report: bool,
     ) -> Result<bool, String> {
-        let (index, fixture) = (&mut self.indexes[zone], &self.fixture);
+        let index = &mut self.indexes[zone];
+        let fixture = &self.fixture;
         let added: Vec<_> = added.into_iter().map(Arc::new).collect();
         let affected = index.apply(crate::support::changes(&added));
         if must_report && index.problems().next().is_none() {
@@ -296,7 +299,8 @@ impl Zones {
             .chain(&affected.sidecars)
             .chain(&affected.removed)
         {
-            let (old, new) = (self.before[zone].get(proxy), render(index, proxy));
+            let old = self.before[zone].get(proxy);
+            let new = render(index, proxy);
             has_effect |= old
                 .zip(new.as_ref())
                 .is_none_or(|(old, new)| old.rendered.resources != new.rendered.resources);

@@ -88,7 +88,8 @@ fn mesh_wide_policy_renders_each_outbound_once_for_all_workloads() {
     let outbounds = rendered[0].resources.of_type(TypeUrl::Listener).len() - per_proxy;
     assert!(outbounds >= COUNT);
     let before = workloads.interner.encoded(TypeUrl::Listener);
-    let (mesh, timeout) = ("{kind: Mesh}", "{http: {requestTimeout: 7s}}");
+    let mesh = "{kind: Mesh}";
+    let timeout = "{http: {requestTimeout: 7s}}";
     workloads.put(&target_ref("MeshTimeout", mesh, mesh, timeout), true);
     assert_ne!(workloads.render(), rendered);
     let encoded = workloads.interner.encoded(TypeUrl::Listener) - before;

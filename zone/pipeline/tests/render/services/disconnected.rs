@@ -24,14 +24,17 @@ fn advertising(number: u8, tag_sets: &[&str]) -> String {
 
 #[test]
 fn lost_sidecar_follows_connected_ones_for_clients_and_ingress() {
-    let (first, second) = (instance(1, "shop", "Ready"), instance(2, "shop", "Ready"));
+    let first = instance(1, "shop", "Ready");
+    let second = instance(2, "shop", "Ready");
     let by_name = web_to("kind: MeshService, name: shop, port: 80");
     for (client, service) in [(web_by_tag(), "shop"), (by_name, SHOP)] {
         for (second, expected) in [
             (second.clone(), ["0 10.1.0.2:8080", "1 10.1.0.1:8080"]),
             (lost(&second), ["0 10.1.0.1:8080", "0 10.1.0.2:8080"]),
         ] {
-            let (mesh, shop, first) = (mesh(""), local_shop(), lost(&first));
+            let mesh = mesh("");
+            let shop = local_shop();
+            let first = lost(&first);
             let index = zone(&[&mesh, INGRESS, &shop, &first, &second, &client]);
             assert_eq!(endpoints(&render_web(&index), service), expected);
             let ingress = render_ingress(&index.ingress(&ProxyId::ingress("in")).unwrap(), None);
@@ -63,7 +66,8 @@ fn lost_endpoints_follow_connected_ones_of_all_zones() {
 #[test]
 fn multi_zone_service_uses_lost_ingress_or_service_last() {
     let client = web_to("kind: MeshMultiZoneService, name: shop, port: 80");
-    let (ingress, remote) = (advertising(1, &[]), west_shop("Available"));
+    let ingress = advertising(1, &[]);
+    let remote = west_shop("Available");
     let (mesh, shop, local) = (mesh(""), local_shop(), lost(&instance(1, "shop", "Ready")));
     for (ingress, remote, expected) in [
         (&ingress, &remote, ["1 192.0.2.1:443", "2 10.1.0.1:8080"]),

@@ -193,7 +193,8 @@ fn changed_permission_does_not_change_http_listener() {
         let split = split_sidecar_listeners(&rendered.resources);
         [TypeUrl::Listener, TypeUrl::Route].map(|type_url| resources_as_json(&split, type_url))
     };
-    let (allowed, denied) = (split(ALLOW_ALL), split(&ALLOW_ALL.replace("Allow", "Deny")));
+    let allowed = split(ALLOW_ALL);
+    let denied = split(&ALLOW_ALL.replace("Allow", "Deny"));
     assert_eq!(allowed[0], denied[0]);
     assert_ne!(allowed[1], denied[1]);
 }

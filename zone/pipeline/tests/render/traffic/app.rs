@@ -36,7 +36,8 @@ impl App {
         let app = self.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (app, stream) = (app.clone(), wrap(stream));
+                let app = app.clone();
+                let stream = wrap(stream);
                 thread::spawn(move || app.serve(BufReader::new(stream)));
             }
         });

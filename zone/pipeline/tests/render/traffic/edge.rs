@@ -13,10 +13,8 @@ use super::{gateway_with_rule, instance, to_service};
 fn start(others: &[&str]) -> (Network, App) {
     let mut network = Network::new();
     let app = App::start(network.address(7000));
-    let (gateway, instance) = (
-        gateway_with_rule(&to_service("app")),
-        instance("app", "app", 7000, ""),
-    );
+    let gateway = gateway_with_rule(&to_service("app"));
+    let instance = instance("app", "app", 7000, "");
     let zone = network.zone("", &[&[&*gateway, &*instance], others].concat());
     network.start(&zone, "gw", "gw");
     (network, app)

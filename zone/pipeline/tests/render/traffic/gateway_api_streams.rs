@@ -42,10 +42,8 @@ fn greeting(network: &Network, port: u16) -> String {
 
 /// Starts a server that returns each datagram and adds its own port to `received`.
 fn echo(network: &Network, port: u16, received: &Arc<Mutex<Vec<u16>>>) {
-    let (socket, received) = (
-        UdpSocket::bind(network.address(port)).unwrap(),
-        received.clone(),
-    );
+    let socket = UdpSocket::bind(network.address(port)).unwrap();
+    let received = received.clone();
     thread::spawn(move || {
         let mut buffer = vec![0; 10_000];
         while let Ok((length, peer)) = socket.recv_from(&mut buffer) {
@@ -115,7 +113,8 @@ fn invalid_tcp_backend_closes_its_share() {
 #[test]
 #[ignore = "needs Envoy"]
 fn udp_sessions_follow_weights_and_unusable_share_is_dropped() {
-    let (mut network, received) = (Network::new(), Arc::default());
+    let mut network = Network::new();
+    let received = Arc::default();
     for port in 7000..7003 {
         echo(&network, port, &received);
     }

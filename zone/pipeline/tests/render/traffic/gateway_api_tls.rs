@@ -191,12 +191,14 @@ fn server_name_selects_listener_and_then_route() {
 #[test]
 #[ignore = "needs Envoy"]
 fn client_certificates_are_validated_per_port() {
-    let (mut network, other) = (Network::new(), Network::new());
+    let mut network = Network::new();
+    let other = Network::new();
     App::start(network.address(7000));
     let ports = [8443, 8444, 8445];
     let listeners = ports
         .map(|port| format!("{{name: p{port}, port: {port}, protocol: HTTPS, {CERTIFICATE}}}"));
-    let (own_ca, other_ca) = (ca_refs("own"), ca_refs("other"));
+    let own_ca = ca_refs("own");
+    let other_ca = ca_refs("other");
     let spec = format!(
         "listeners: [{}], tls: {{frontend: {{default: {{validation: {{{own_ca}}}}}, perPort: [\
          {{port: 8444, tls: {{validation: {{{other_ca}}}}}}}, \

@@ -192,7 +192,8 @@ pub(super) fn exchange(mut stream: impl Read + Write, request: &str, headers: &[
     };
     let head = format!("{request}{version}\r\n{}\r\n\r\n", headers.join("\r\n"));
     stream.write_all(head.as_bytes()).unwrap();
-    let (mut stream, mut response) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut response = String::new();
     while !response.ends_with("\r\n\r\n") {
         assert_ne!(stream.read_line(&mut response).unwrap(), 0, "{response}");
     }

@@ -140,7 +140,8 @@ impl RunningGateway<'_> {
         }
         for (path, values) in &expected.config {
             let path: Vec<_> = path.split('.').collect();
-            let (mut found, mut wanted) = (BTreeSet::new(), BTreeSet::new());
+            let mut found = BTreeSet::new();
+            let mut wanted = BTreeSet::new();
             find_anywhere(self.scenario.config(), &path, &mut found);
             find(values, &[], &mut wanted);
             if found != wanted {

@@ -129,7 +129,8 @@ fn external_server_is_verified_as_configured() {
         (7001, "verification: {mode: SkipSAN}", 503),
         (7001, "verification: {mode: SkipCA}", 200),
     ];
-    let (mut documents, mut references) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut references = Vec::new();
     for (number, (port, tls, _)) in cases.iter().enumerate() {
         documents.push(format!(
             "type: MeshExternalService

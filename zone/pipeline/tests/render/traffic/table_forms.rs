@@ -143,7 +143,8 @@ impl Api {
         body: &str,
     ) -> String {
         let field = |key| listener.map_or_else(String::new, |name| format!("{key}: {name}"));
-        let (tag, section) = (field("listener"), field("sectionName"));
+        let tag = field("listener");
+        let section = field("sectionName");
         match self {
             Self::MeshGatewayRoute => format!(
                 "type: {kind}\nname: {name}\nselectors: [{{match: {{kuma.io/service: gw, {tag}}}}}]\nconf: {{{body}}}"

@@ -109,7 +109,8 @@ impl DnsChecker {
         let Some(proxy) = state.proxies.get_mut(id) else {
             return false;
         };
-        let (now, mut changed) = (Instant::now(), false);
+        let now = Instant::now();
+        let mut changed = false;
         for (name, _) in lookups {
             let evidence = match &clusters {
                 Some(clusters) => clusters

@@ -95,10 +95,8 @@ fn endpoint_is_unhealthy_only_after_consecutive_failures() {
 
 #[test]
 fn failures_are_outdated_after_change_or_idle_time() {
-    let (hanging, dead) = (
-        health_after(&[[0, 4, 4, 0]; 3]),
-        health_after(&[[0, 4, 0, 0]; 3]),
-    );
+    let hanging = health_after(&[[0, 4, 4, 0]; 3]);
+    let dead = health_after(&[[0, 4, 0, 0]; 3]);
     let policy = |second| LastChanges {
         connection: None,
         request: Some(at(second)),

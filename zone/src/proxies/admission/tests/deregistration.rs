@@ -178,7 +178,8 @@ async fn inbounds_stay_ready_on_mass_disconnect() {
     // Counts the planned changes if only the given proxies are connected and the others have just
     // disconnected.
     let planned_changes = |connected: &[&str]| {
-        let (disconnects, snapshots) = (DisconnectTracker::default(), SnapshotCache::default());
+        let disconnects = DisconnectTracker::default();
+        let snapshots = SnapshotCache::default();
         let instance = ProxyInstanceId::default();
         let open = |name| {
             snapshots.open(

@@ -239,7 +239,8 @@ async fn revoked_cross_mesh_gateway_is_not_advertised() {
     wait_for_advertised(&zone, "edge", 1).await;
 
     // A new engine has not observed the disconnect.
-    let (advertised_services, stop) = (AdvertisedServices::default(), CancellationToken::new());
+    let advertised_services = AdvertisedServices::default();
+    let stop = CancellationToken::new();
     let (engine, _handle) = Engine::new(
         "east",
         zone.store.clone(),

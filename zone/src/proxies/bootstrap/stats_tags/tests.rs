@@ -105,7 +105,8 @@ async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
 #[ignore = "needs Envoy"]
 async fn envoy_extracts_same_tags_as_with_kuma_regexes() {
     let envoy = torii_testing::envoy();
-    let (torii, kuma) = (all(), to_json(&KUMA_TAGS));
+    let torii = all();
+    let kuma = to_json(&KUMA_TAGS);
     let (torii, kuma) = tokio::join!(collect_stats(&envoy, &torii), collect_stats(&envoy, &kuma));
     let difference = torii.symmetric_difference(&kuma);
     assert_eq!(difference.collect::<Vec<_>>(), Vec::<&String>::new());

@@ -20,7 +20,9 @@ pub fn translate(
     let Some(conf) = &policy.spec.conf else {
         return Ok(None);
     };
-    let (mut delay, mut abort, mut bandwidth_kbps) = (None, None, None);
+    let mut delay = None;
+    let mut abort = None;
+    let mut bandwidth_kbps = None;
     if let Some(spec) = &conf.delay {
         let value = positive_duration(spec.value).ok_or(InvalidField {
             field: "conf.delay.value",

@@ -25,7 +25,8 @@ pub(super) fn inbound(
     xds_name: &str,
     report: &mut Diagnostics,
 ) -> Vec<ClientFaults> {
-    let (mut by_identity, mut by_tags) = (Vec::new(), Vec::new());
+    let mut by_identity = Vec::new();
+    let mut by_tags = Vec::new();
     let mut has_rules = false;
     for policy in matched.of_kind::<MeshFaultInjection>() {
         let Some(spec) = policy.spec::<MeshFaultInjection>() else {
@@ -128,7 +129,9 @@ fn translate(
 
 /// Returns `None` if the entry never injects a fault.
 fn entry(conf: &HttpFaultConf, source: Source) -> Result<Option<ir::FaultInjection>, &'static str> {
-    let (mut delay, mut abort, mut bandwidth_kbps) = (None, None, None);
+    let mut delay = None;
+    let mut abort = None;
+    let mut bandwidth_kbps = None;
     if let Some(spec) = conf.delay.as_ref().filter(|spec| spec.value.nanos != 0) {
         let value = go_duration(spec.value).and_then(ir::Duration::nonzero);
         let value = value.ok_or("delay.value must be at least 1ms")?;

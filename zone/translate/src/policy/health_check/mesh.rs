@@ -24,7 +24,8 @@ pub(super) fn translate(
     context: &ClusterContext<'_>,
     previous: Option<ir::HealthCheck>,
 ) -> ir::HealthCheck {
-    let (conf, previous) = (&merged.conf, previous.unwrap_or_default());
+    let conf = &merged.conf;
+    let previous = previous.unwrap_or_default();
     let threshold = |value: Option<i32>, default| value.unwrap_or(default).max(1).unsigned_abs();
     let probe = request(conf, context).map(|request| ir::Probe {
         request,

@@ -48,7 +48,8 @@ pub(super) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
         LoadBalancerAlgorithm::RingHash => {
             let ring = choice.ring_hash.clone().unwrap_or_default();
             let size = |size: u32| u64::from(size).clamp(1, MAX_RING_SIZE);
-            let (min_size, max_size) = (ring.min_ring_size.map(size), ring.max_ring_size.map(size));
+            let min_size = ring.min_ring_size.map(size);
+            let max_size = ring.max_ring_size.map(size);
             Balancer::RingHash {
                 hash_function: match ring.hash_function {
                     Some(RingHashFunction::MurmurHash2) => ir::HashFunction::MurmurHash2,

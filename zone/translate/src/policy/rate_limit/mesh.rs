@@ -83,7 +83,8 @@ pub(super) fn route(
     context: &PolicyContext<'_>,
     report: &mut Diagnostics,
 ) -> Option<ir::RateLimit> {
-    let (matched, xds_name) = (context.matched(), context.xds_name);
+    let matched = context.matched();
+    let xds_name = context.xds_name;
     let merged = context.merged::<MeshRateLimit>(report)?;
     let limit = requests(&merged, xds_name, report);
     if context.routes.is_empty() && context.own_layers::<MeshRateLimit>().next().is_none() {
@@ -95,7 +96,8 @@ pub(super) fn route(
     let (Some(limit), Some(ceiling)) = (&limit, requests(&common, xds_name, report)) else {
         return limit.or_else(|| requests(&common, xds_name, report));
     };
-    let (author, owner) = (merged.origin(RATE).policy, common.origin(RATE).policy);
+    let author = merged.origin(RATE).policy;
+    let owner = common.origin(RATE).policy;
     let may_raise = author.role == PolicyRole::System
         || author.identity.namespace() == owner.identity.namespace();
     if may_raise || !is_faster(&merged, &common) {

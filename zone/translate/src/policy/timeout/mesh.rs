@@ -26,7 +26,8 @@ impl Values {
         let Some(merged) = &merged else {
             return Self::default();
         };
-        let (conf, http) = (&merged.conf, merged.conf.http.clone().unwrap_or_default());
+        let conf = &merged.conf;
+        let http = merged.conf.http.clone().unwrap_or_default();
         let sourced = |path: &str, value: Option<GoDuration>| {
             Some(Sourced {
                 value: duration(value)?,

@@ -52,7 +52,8 @@ fn find_default<'a>(defaults: &'a [String], start: &str) -> &'a str {
 
 #[test]
 fn table_has_every_default() {
-    let (table, defaults) = (Table::read(), documented_defaults());
+    let table = Table::read();
+    let defaults = documented_defaults();
     let named = table.rows().flat_map(|row| &row.defaults);
     let named = named.chain(table.not_compared.keys());
     let named: Vec<_> = named.map(|start| find_default(&defaults, start)).collect();
@@ -104,7 +105,8 @@ fn cells(row: &Row) -> [String; 5] {
 
 #[test]
 fn feature_matrix_is_up_to_date() {
-    let (table, defaults) = (Table::read(), documented_defaults());
+    let table = Table::read();
+    let defaults = documented_defaults();
     let mut blocks = vec!["# Feature matrix".to_owned(), INTRODUCTION.to_owned()];
     for section in &table.sections {
         let header = [

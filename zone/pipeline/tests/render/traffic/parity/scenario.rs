@@ -72,7 +72,8 @@ impl Scenario {
         for (key, status) in zone.gateway_api_statuses() {
             let conditions = status.parents.iter().flat_map(|parent| &parent.conditions);
             for condition in conditions.filter(|condition| !condition.message.is_empty()) {
-                let (kind, status) = (&condition.r#type, condition.status);
+                let kind = &condition.r#type;
+                let status = condition.status;
                 reports.push(format!("{key}: {kind}={status:?}: {}", condition.message));
             }
         }
