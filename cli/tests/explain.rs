@@ -129,7 +129,8 @@ const CROSS_MESH: &str = "
 fn cross_mesh_request_is_explained_from_both_sides() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, CROSS_MESH).unwrap();
-    let (route, url) = ("MeshGatewayRoute default/api", "http://localhost:33033");
+    let route = "MeshGatewayRoute default/api";
+    let url = "http://localhost:33033";
     for (arguments, code, expected) in [
         (
             format!("{url}/api --from client -m other"),

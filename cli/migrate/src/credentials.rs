@@ -25,7 +25,8 @@ pub(super) fn merge(
     else {
         return Ok(None);
     };
-    let (old, new) = (secret_data(existing), secret_data(&imported.document));
+    let old = secret_data(existing);
+    let new = secret_data(&imported.document);
     match role {
         _ if old == new => Ok(None),
         KeySecretRole::Revocations => {

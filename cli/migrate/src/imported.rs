@@ -133,7 +133,8 @@ impl ImportedResource {
 
 /// Returns the document of a Secret or GlobalSecret.
 pub(super) fn secret(key: &ResourceKey, data: &[u8]) -> Value {
-    let (kind, data) = (key.kind.as_str(), BASE64.encode(data));
+    let kind = key.kind.as_str();
+    let data = BASE64.encode(data);
     json!({"type": kind, "mesh": key.mesh, "name": key.name, "data": data})
 }
 

@@ -38,7 +38,8 @@ pub fn find(
         let stored = KumaDocument::new(String::new(), stored.clone(), system_namespace);
         normalize(document).is_some_and(|kuma| Some(kuma) == normalize(&stored))
     };
-    let (mut keys, mut changes) = (BTreeSet::new(), Vec::new());
+    let mut keys = BTreeSet::new();
+    let mut changes = Vec::new();
     for document in synced {
         keys.insert(&document.key);
         let reason = match stored.get(&document.key) {

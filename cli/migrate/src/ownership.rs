@@ -128,7 +128,8 @@ fn was_written_in_zone(document: &KumaDocument) -> bool {
 }
 
 fn never_imported(document: &KumaDocument, options: &ImportOptions) -> Option<&'static str> {
-    let (kind, name) = (document.kind(), document.key.name.as_str());
+    let kind = document.kind();
+    let name = document.key.name.as_str();
     let role = TokenFamily::from_resource_key(&document.key).map(|(_, role)| role);
     let access = registry::by_name(kind).map(|kind| kind.descriptor.access);
     Some(match (document.foreign_group.as_deref(), kind, name) {

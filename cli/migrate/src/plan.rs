@@ -82,7 +82,8 @@ impl<'a> ImportPlan<'a> {
     }
 
     fn add(&mut self, document: &KumaDocument) -> Result<(), String> {
-        let (key, mode) = (&document.key, &self.options.mode);
+        let key = &document.key;
+        let mode = &self.options.mode;
         if registry::by_name(document.kind()).is_none() {
             if let Some(name) = intended_kind(document.kind()) {
                 return Err(format!("unknown kind, did you mean {name}?"));
@@ -323,6 +324,7 @@ impl<'a> ImportPlan<'a> {
 fn intended_kind(name: &str) -> Option<&'static str> {
     const MIN_SIMILARITY: f32 = 0.85;
     let kind = registry::similar_to(name)?.descriptor.name;
-    let (typed, intended) = (name.to_lowercase(), kind.to_lowercase());
+    let typed = name.to_lowercase();
+    let intended = kind.to_lowercase();
     (TextDiff::from_chars(&typed, &intended).ratio() >= MIN_SIMILARITY).then_some(kind)
 }

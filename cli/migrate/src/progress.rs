@@ -204,7 +204,8 @@ impl ZoneProgress {
             let reason = format!("waits for {} of Kuma's proxies", missing.len());
             (Stage::Reconnecting, reason)
         } else if let Some(first) = waiting.first() {
-            let (count, total) = (waiting.len(), zone.proxies.len());
+            let count = waiting.len();
+            let total = zone.proxies.len();
             let reason = format!("{count} of {total} proxies are not in sync, such as {first}");
             (Stage::Reconnecting, reason)
         } else if zone.revision == 0 {
@@ -320,7 +321,8 @@ mod tests {
             move |zone: &mut ReportedZone| zone.problems = vec![ReportedProblem::error(code, "")]
         };
         let stop = |zone: &mut ReportedZone| zone.connected = Some(false);
-        let (kuma, torii) = (ZoneKind::Kuma, ZoneKind::Torii);
+        let kuma = ZoneKind::Kuma;
+        let torii = ZoneKind::Torii;
         for (west, expected) in [
             (zone("west", kuma, |_| ()), "export zone east"),
             (zone("west", torii, |_| ()), "export zone east"),

@@ -141,7 +141,8 @@ pub fn from_resources(documents: &[KumaDocument], listener: &TestedListener<'_>)
             .map(|pattern| listener.example_host(pattern))
             .collect()
     };
-    let (mut requests, mut not_covered) = (Vec::new(), BTreeSet::new());
+    let mut requests = Vec::new();
+    let mut not_covered = BTreeSet::new();
     let mut add = |source: &KumaDocument, condition: &Value, hosts: &BTreeSet<String>| {
         for host in hosts {
             match matching_request(condition, host) {

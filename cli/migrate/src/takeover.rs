@@ -154,7 +154,8 @@ pub(super) fn apply_node_metadata(documents: &[KumaDocument], resources: &mut [I
 
 fn redirected(proxy: &ImportedResource, metadata: &Value) -> Option<Value> {
     let redirection = AgentRedirection::deserialize(metadata.get("transparentProxy")?).ok()?;
-    let (document, id) = (proxy.document.to_string(), ProxyId::from_key(proxy.key())?);
+    let document = proxy.document.to_string();
+    let id = ProxyId::from_key(proxy.key())?;
     let document = redirection.apply_to_submitted(&document, &id).ok()?;
     Some(serde_json::from_str::<Value>(&document).ok()?["networking"].take())
 }

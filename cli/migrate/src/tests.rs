@@ -65,7 +65,8 @@ fn import_with_current(
     let parse = |documents: &[&str]| {
         parse_export("e.yaml", &documents.join("\n---\n"), "kuma-system").unwrap()
     };
-    let (documents, current) = (parse(documents), current.map(parse));
+    let documents = parse(documents);
+    let current = current.map(parse);
     let options = ImportOptions {
         mode,
         kuma_zone: Some("east".to_owned()),

@@ -82,7 +82,8 @@ pub fn translate_to_ir(
         system_ca: Some(DEFAULT_SYSTEM_CA),
         ..ProxyHost::ASSUMED
     };
-    let (mut ir, mut report) = (ProxyIr::default(), Diagnostics::default());
+    let mut ir = ProxyIr::default();
+    let mut report = Diagnostics::default();
     if let Some(view) = index.view(id) {
         let translation = Translator::default().translate(&view.group);
         report.extend_errors(&translation.errors);

@@ -136,10 +136,12 @@ impl TokenOptions {
             config_file: self.config_file,
             ..ConnectionFlags::default()
         };
-        let (path, requested) = (flags.path(), self.context.as_deref());
+        let path = flags.path();
+        let requested = self.context.as_deref();
         let name = match response.address {
             Some(address) => {
-                let (ca, token) = (&response.ca_pem, &response.token);
+                let ca = &response.ca_pem;
+                let token = &response.token;
                 let issued = initial_context::build(&[address.ip()], address.port(), ca, token);
                 ContextFile::update(&path, |file| {
                     Ok::<_, Failure>(save(file, requested, default_name, issued))

@@ -90,7 +90,8 @@ fn render_kinds(kinds: &[&Descriptor]) -> String {
         } else {
             "applied"
         };
-        let (plural, short) = (kind_arg::plural(kind), kind.short_names.join(","));
+        let plural = kind_arg::plural(kind);
+        let short = kind.short_names.join(",");
         table.plain_row([&plural, &short, kind.name, scope, written_on, effect]);
     }
     table.render()

@@ -79,7 +79,8 @@ impl BatchArgs {
                 "--prune refuses {empty}, which has no resources; nothing was changed. Restore its content, or remove it"
             )));
         }
-        let (bytes, documents) = (manifests.body.len(), manifests.entry_count());
+        let bytes = manifests.body.len();
+        let documents = manifests.entry_count();
         if bytes > Api::BODY_LIMIT || documents > yaml::MAX_DOCUMENTS {
             return Err(Failure::Other(format!(
                 "the files have {documents} documents and {bytes} bytes, but one change can have at most {} and {}; nothing was changed. Apply them in parts{}",
@@ -131,7 +132,8 @@ impl BatchArgs {
         parameters: &RolloutParameters,
         terminal: Terminal,
     ) -> Result<(BatchResponse, Option<RolloutStatus>), Failure> {
-        let (body, options) = (manifests.body.clone(), self.options(false));
+        let body = manifests.body.clone();
+        let options = self.options(false);
         let locate = |number, field: &str| manifests.locate(number, field);
         let started = client
             .start_rollout(body, &options, parameters, locate)

@@ -145,13 +145,15 @@ pub(super) fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<Stri
         let state = state.clone().map(as_written);
         state.as_ref().map_or(Ok(String::new()), to_yaml)
     };
-    let (before, after) = (document(&masked[0])?, document(&masked[1])?);
+    let before = document(&masked[0])?;
+    let after = document(&masked[1])?;
     Ok(text + &changed_lines(&before, &after, color))
 }
 
 /// Returns the lines that differ between two texts, with their context.
 pub(super) fn changed_lines(before: &str, after: &str, color: bool) -> String {
-    let (lines, mut text) = (TextDiff::from_lines(before, after), String::new());
+    let lines = TextDiff::from_lines(before, after);
+    let mut text = String::new();
     for (number, group) in lines.grouped_ops(CONTEXT_LINES).iter().enumerate() {
         if number > 0 {
             text.push_str("  …\n");

@@ -215,7 +215,8 @@ impl Get {
         let client = connect(&self.connection, terminal)?;
         let client = client.at_revision(self.revision).stale(self.stale);
         if let Some(mesh) = mesh {
-            let (kind, key) = (&Mesh::DESCRIPTOR, ResourceKey::of::<Mesh>("", mesh));
+            let kind = &Mesh::DESCRIPTOR;
+            let key = ResourceKey::of::<Mesh>("", mesh);
             let found = client.get(kind, "", mesh).await;
             found.map_err(|error| read_failure(error, kind, &key))?;
         }

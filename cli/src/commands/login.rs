@@ -167,7 +167,8 @@ fn save(file: &mut ContextFile, name: &str, context: Context) -> String {
             && old.token_file.is_none()
             && old.token.as_ref().is_none_or(is_from_login)
     };
-    let (mut unique, mut number) = (name.to_owned(), 0);
+    let mut unique = name.to_owned();
+    let mut number = 0;
     while !file.contexts.get(&unique).is_none_or(is_replaceable) {
         number += 1;
         unique = match number {
@@ -242,7 +243,8 @@ impl LogOut {
             Err(error) if error.status() != Some(401) => return Err(error.into()),
             _ => {}
         }
-        let (path, id) = (self.connection.path(), token::id(current.expose()));
+        let path = self.connection.path();
+        let id = token::id(current.expose());
         if path.exists() {
             ContextFile::update(&path, |file| {
                 // A zone's copy has the same ID, but revoking a copy leaves the original valid.

@@ -250,7 +250,8 @@ struct SkippedEntry<'a> {
 fn take_services(skipped: &mut Vec<SkippedEntry<'_>>) -> Result<Vec<Document>, Failure> {
     let failure = |error: format::FormatError| Failure::Other(error.to_string());
     let mut services = ServiceManifests::default();
-    let (mut file, mut objects) = (None, Vec::new());
+    let mut file = None;
+    let mut objects = Vec::new();
     for entry in std::mem::take(skipped) {
         if file.replace(entry.location.file.clone()).as_ref() != Some(&entry.location.file) {
             objects = format::parse_values(entry.text, &entry.location.file).map_err(failure)?;

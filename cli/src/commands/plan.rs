@@ -154,7 +154,8 @@ impl ShowPlan {
             tests: self.save_tests.is_some(),
             xds: self.xds,
         };
-        let (body, options) = (manifests.body.clone(), self.batch.options(false));
+        let body = manifests.body.clone();
+        let options = self.batch.options(false);
         let locate = |number, field: &str| manifests.locate(number, field);
         let planned = client.plan(body, &options, parameters, locate).await;
         let (mut resources, mut effects) = planned.inspect_err(|error| {
@@ -175,7 +176,8 @@ impl ShowPlan {
         let failures = self.exit.failures(&effects);
         let exit = self.exit.exit(&resources, &failures);
         let document = |resources, format| {
-            let (resources, effects) = (&diff::redact_secrets(resources), &effects);
+            let resources = &diff::redact_secrets(resources);
+            let effects = &effects;
             print_document(&PlanOutput { resources, effects }, format)
         };
         match self.output {

@@ -86,7 +86,8 @@ impl ResourceArg {
                 let reason = "write either KIND NAME NAME or KIND/NAME KIND/NAME";
                 return Err(Failure::Usage(reason.to_owned()));
             }
-            let (kind, name) = (kind.clone(), name.cloned());
+            let kind = kind.clone();
+            let name = name.cloned();
             let (_, key) = Self { kind, name }.find(scope)?;
             if !keys.contains(&key) {
                 keys.push(key);
@@ -229,7 +230,8 @@ mod tests {
             ("zone a mesh/b", None),
         ] {
             let mut words = line.split(' ').map(str::to_owned);
-            let (kind, name) = (words.next().unwrap(), words.next());
+            let kind = words.next().unwrap();
+            let name = words.next();
             let keys =
                 ResourceArg { kind, name }.find_all(&words.collect::<Vec<_>>(), &scope(None));
             let keys = keys.map(|keys| keys.iter().map(ToString::to_string).collect::<Vec<_>>());

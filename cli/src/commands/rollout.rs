@@ -240,7 +240,8 @@ impl ShowRollout {
                 diff::print_diff(&changes, "no changes", terminal)?;
             }
         } else {
-            let (rollout, changes) = (&rollout, changes.map(diff::redact_secrets));
+            let rollout = &rollout;
+            let changes = changes.map(diff::redact_secrets);
             print_document(&StatusOutput { rollout, changes }, *output)?;
         }
         waited?.map_or(Ok(Exit::Success), |waited| waited.finish(is_table))

@@ -79,7 +79,8 @@ impl Translate {
                 error::warn(&diagnostic.to_string(), terminal);
             }
         };
-        let (documents, zone) = (manifests.documents(), self.zone.as_deref());
+        let documents = manifests.documents();
+        let zone = self.zone.as_deref();
         let proxy = match (self.proxy, self.gateway.unwrap_or_default()) {
             (Some(proxy), _) => proxy,
             (None, name) => {

@@ -190,10 +190,8 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
     let mut table = TextTable::new(&headers, color);
     for zone in zones {
         for proxy in &zone.proxies {
-            let (sent, acknowledged) = (
-                format_revision(proxy.sent),
-                format_revision(proxy.acknowledged),
-            );
+            let sent = format_revision(proxy.sent);
+            let acknowledged = format_revision(proxy.acknowledged);
             let cells = [
                 (zone.name.as_str(), None),
                 (&proxy.id, None),

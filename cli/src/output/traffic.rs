@@ -58,7 +58,8 @@ fn cells(row: &TrafficRow) -> Vec<TrafficCell> {
         });
         (header, text.unwrap_or_default(), None)
     };
-    let (warning, bad) = (Some(TextStyle::Warning), Some(TextStyle::Bad));
+    let warning = Some(TextStyle::Warning);
+    let bad = Some(TextStyle::Bad);
     let (state, state_style) = match (row.stale, row.stale_zones.is_empty()) {
         (true, _) => ("stale", warning),
         (false, false) => ("partial", warning),

@@ -96,7 +96,8 @@ async fn ads_rejects_missing_token_and_token_of_other_proxy() {
         }
     };
     // The demo application is a Dataplane in this zone.
-    let (own_token, other_token) = (token("app-east").await, token("other-proxy").await);
+    let own_token = token("app-east").await;
+    let other_token = token("other-proxy").await;
     let connect = |token: Option<String>| {
         let mut client = AggregatedDiscoveryServiceClient::new(channel.clone());
         let first = DeltaDiscoveryRequest {
@@ -208,7 +209,8 @@ fn context_flag_overrides_address_environment_variable() {
         torii.env("TORII_ADDRESS", "http://127.0.0.1:3");
         String::from_utf8(torii.output().unwrap().stderr).unwrap()
     };
-    let (with_context, without_context) = (stderr_of(&["--context", "here"]), stderr_of(&[]));
+    let with_context = stderr_of(&["--context", "here"]);
+    let without_context = stderr_of(&[]);
     assert!(
         with_context.contains("http://127.0.0.1:2"),
         "{with_context}"

@@ -80,8 +80,9 @@ async fn run_cases(extra_routes: &str, cases: Vec<&Case>) {
             let result = if passed { "ok   " } else { "FAIL " };
             println!("{result} {:<12} {}", client.name(), case.description);
             if !passed {
-                let (name, description, expected) =
-                    (client.name(), case.description, case.expected);
+                let name = client.name();
+                let description = case.description;
+                let expected = case.expected;
                 failures.push(format!(
                     "{name} {description}\n  actual:   {output}\n  expected: {expected}"
                 ));

@@ -89,7 +89,8 @@ impl Browser {
             .to_str()
             .unwrap();
         assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"));
-        let (status, text) = (response.status(), response.text().await.unwrap());
+        let status = response.status();
+        let text = response.text().await.unwrap();
         assert_eq!(status, StatusCode::OK, "{path}: {text}");
         text
     }

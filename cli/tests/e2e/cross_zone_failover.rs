@@ -103,7 +103,8 @@ impl MultiZoneFixture {
         } else {
             &["east"]
         };
-        let (mut found, mut failed) = (BTreeSet::new(), None);
+        let mut found = BTreeSet::new();
+        let mut failed = None;
         for _ in 0..30 {
             match self.deployment.probe().get(&url, None).await {
                 Ok(response) if response.status == 200 => {
@@ -147,7 +148,8 @@ impl MultiZoneFixture {
             let status = self.deployment.status().await;
             let status = status.map_err(|error| error.to_string())?;
             let zone = |name| status.zones.iter().find(|zone| zone.name == name).unwrap();
-            let (north, east) = (zone("north"), zone("east"));
+            let north = zone("north");
+            let east = zone("east");
             if north.connected != Some(false) || !east.has_revision(status.epoch, status.revision) {
                 return Err(format!("{status:?}"));
             }

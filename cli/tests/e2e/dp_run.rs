@@ -150,7 +150,8 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
         .unwrap();
     let gateway = deployment.gateway(ZONE).unwrap();
     let name = gateway.name().to_owned();
-    let (document, file) = (format!("{name}.yaml"), format!("{name}.token"));
+    let document = format!("{name}.yaml");
+    let file = format!("{name}.token");
     let document = deployment.layout().file(&document).display().to_string();
     let file = deployment.layout().file(&file);
     let token = async |valid_for: &str| {
@@ -198,7 +199,8 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
 async fn running_gateway_follows_zone_that_lost_its_disk() {
     let options = with_envoy().nodes(1).zones(&[ZONE]);
     let deployment = LocalDeployment::start(options).await.unwrap();
-    let (layout, zone) = (deployment.layout(), deployment.zone(ZONE).unwrap());
+    let layout = deployment.layout();
+    let zone = deployment.zone(ZONE).unwrap();
     // This is the gateway's `--ca-cert-file`, which the zone replaces.
     let read_ca = || std::fs::read_to_string(layout.zone_ca(ZONE)).unwrap();
     let old_ca = read_ca();

@@ -96,7 +96,8 @@ impl Replica<'_> {
 async fn replicas_share_limit_and_check_passwords_without_zone() {
     let options = with_envoy().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
-    let (layout, gateway) = (deployment.layout(), deployment.gateway("east").unwrap());
+    let layout = deployment.layout();
+    let gateway = deployment.gateway("east").unwrap();
     let zone = &deployment.zone("east").unwrap().control_plane;
     let first = Replica(&deployment, layout.zone_address(0));
     let [a, b, c, last] = first.1.octets();

@@ -137,7 +137,8 @@ async fn zone_fences_empty_global_until_accepted() {
 
 /// Simulates losing the only node's disk: creates a new cluster in its place, with the same CA.
 async fn reinitialize_cluster(deployment: &LocalDeployment) {
-    let (layout, name) = (deployment.layout(), "global-1");
+    let layout = deployment.layout();
+    let name = "global-1";
     std::fs::remove_dir_all(layout.data_dir(name).join("store")).unwrap();
     let out = layout.cluster_dir();
     std::fs::remove_dir_all(out.join(name)).unwrap();

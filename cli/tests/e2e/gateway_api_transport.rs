@@ -269,10 +269,8 @@ async fn tcp_and_udp_listeners_of_one_port_change_independently() {
 async fn replaced_ca_ends_open_backend_connections() {
     let fixture = Fixture::start().await;
     let replies = [StubReply::respond(200, "trusted")];
-    let (backend, other) = (
-        StubServer::https(&replies).await,
-        StubServer::https(&replies).await,
-    );
+    let backend = StubServer::https(&replies).await;
+    let other = StubServer::https(&replies).await;
     let trust = async |server: &StubServer| {
         let spec = serde_json::json!({"certificates": server.ca_pem});
         fixture

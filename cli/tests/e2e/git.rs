@@ -22,10 +22,8 @@ async fn directory_is_previewed_applied_and_selected() {
     };
     let file = |name: &str| dir.path().join(name);
     let example = repository_root().join("deploy/examples/git/shop");
-    let (apply, diff) = (
-        "apply -f DIR --prune --owner shop",
-        "diff -f DIR --prune --owner shop",
-    );
+    let apply = "apply -f DIR --prune --owner shop";
+    let diff = "diff -f DIR --prune --owner shop";
 
     expect_exit_code(2, torii(apply).await);
     fs::create_dir(file("promotions")).unwrap();

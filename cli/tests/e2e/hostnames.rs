@@ -82,10 +82,8 @@ async fn applications_reach_services_by_hostname() {
 
 /// Starts an additional proxy in the deployment.
 async fn start_proxy(deployment: &LocalDeployment, name: &str, document: &str) -> Child {
-    let (file, token) = (
-        deployment.layout().file(name),
-        deployment.layout().file(&format!("{name}.token")),
-    );
+    let file = deployment.layout().file(name);
+    let token = deployment.layout().file(&format!("{name}.token"));
     std::fs::write(&file, document).unwrap();
     let [file, token_file] = [&file, &token].map(|path| path.display().to_string());
     let arguments = ["generate", "dataplane-token", "--dataplane-file", &file];

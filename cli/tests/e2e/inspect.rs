@@ -202,7 +202,8 @@ fn remove_rate_limit_filters(config: &mut Value) {
         let filters = filters.as_array_mut().unwrap();
         filters.retain_mut(|filter| {
             let name = filter["name"].as_str().unwrap();
-            let (extension, is_slot) = (extensions.get(name), name.starts_with("policies:"));
+            let extension = extensions.get(name);
+            let is_slot = name.starts_with("policies:");
             if let Some(slot) = extension.filter(|_| is_slot) {
                 filter.as_object_mut().unwrap().remove("configDiscovery");
                 filter["typedConfig"] = slot["typedConfig"].clone();

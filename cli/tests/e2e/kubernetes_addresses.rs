@@ -125,7 +125,8 @@ async fn run_in_namespace() {
 
     // Pods share a route configuration, which must outlive each of them.
     for number in 4..7 {
-        let (document, name) = (pod(number, false), format!("shop-{number}.sales"));
+        let document = pod(number, false);
+        let name = format!("shop-{number}.sales");
         for (arguments, input) in [
             (["apply", "-f", "-"], &*document),
             (["delete", "dataplane", &name], ""),

@@ -383,7 +383,8 @@ networking:
     let any = response.resources[0].resource.as_ref().unwrap();
     assert_eq!(any.type_url, recorded.resource.as_ref().unwrap().type_url);
     let torii = KumaResource::decode(any.value.as_slice()).unwrap();
-    let (torii_meta, kuma_meta) = (torii.meta.clone().unwrap(), kuma.meta.clone().unwrap());
+    let torii_meta = torii.meta.clone().unwrap();
+    let kuma_meta = kuma.meta.clone().unwrap();
     assert_eq!(torii_meta.name, kuma_meta.name);
     assert_eq!(torii_meta.mesh, kuma_meta.mesh);
     assert_eq!(torii_meta.labels, kuma_meta.labels);

@@ -220,7 +220,8 @@ async fn cross_mesh_listeners_are_reachable_by_names_of_both_products() {
         };
         host.deployment.apply(mesh).await.unwrap();
         // Listeners with the same tags share their traffic, as in Kuma. The warning has the fix.
-        let (file, context) = (host.file("gateway.yaml"), host.deployment.layout().global_context());
+        let file = host.file("gateway.yaml");
+        let context = host.deployment.layout().global_context();
         std::fs::write(&file, listeners("", "")).unwrap();
         let output = shell(&format!("TORII_CONFIG={context:?} $TORII apply -f {file:?}"));
         assert!(output.contains("such as port: \"8082\""), "{output}");

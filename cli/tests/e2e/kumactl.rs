@@ -55,7 +55,8 @@ async fn replay(client: &HttpsClient, exchange: &Value, label: &str) -> Response
         .map(|(name, value)| (name.as_str(), value.as_str().unwrap()))
         .collect();
     let body = exchange["request_body"].as_str();
-    let (method, path) = (text(exchange, "method"), text(exchange, "path"));
+    let method = text(exchange, "method");
+    let path = text(exchange, "path");
     let response = client.send(method, path, &headers, body).await;
     let context = format!("{label}: {method} {path}");
     assert_eq!(
@@ -79,7 +80,8 @@ fn keys(document: &Value) -> BTreeSet<&str> {
 /// Asserts that `actual` has the same keys as `recorded`. List items are matched by name and mesh
 /// and compared recursively.
 fn assert_same_keys(recorded: &Value, actual: &Value, context: &str) {
-    let (expected, found) = (keys(recorded), keys(actual));
+    let expected = keys(recorded);
+    let found = keys(actual);
     let missing: Vec<_> = expected.difference(&found).collect();
     assert!(
         missing.is_empty(),
@@ -298,10 +300,8 @@ async fn check_tokens(commands: &[Value]) {
                 );
                 continue;
             }
-            let (kuma, actual) = (
-                decode_token(text(exchange, "response_body")),
-                decode_token(&response.body),
-            );
+            let kuma = decode_token(text(exchange, "response_body"));
+            let actual = decode_token(&response.body);
             assert_eq!(keys(&kuma.0), keys(&actual.0), "{path}");
             for (name, value) in kuma.1.as_object().unwrap() {
                 // Timestamps and the token ID differ on every run.

@@ -38,7 +38,8 @@ async fn acknowledged_writes_survive_leader_kills() {
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
-            let (deployment, stop) = (Arc::clone(&deployment), Arc::clone(&stop));
+            let deployment = Arc::clone(&deployment);
+            let stop = Arc::clone(&stop);
             tokio::spawn(async move { run_writer(&deployment, writer, &stop).await })
         })
         .collect();

@@ -305,10 +305,8 @@ async fn config_changes_under_load_fail_no_requests() {
         App::start(&deployment, "green", 5102).await,
     ];
     let (pems, certificates): (Vec<_>, Vec<_>) = (0..2).map(|_| certificate()).unzip();
-    let (pems, certificates) = (
-        <[String; 2]>::try_from(pems).unwrap(),
-        <[CertificateDer<'static>; 2]>::try_from(certificates).unwrap(),
-    );
+    let pems = <[String; 2]>::try_from(pems).unwrap();
+    let certificates = <[CertificateDer<'static>; 2]>::try_from(certificates).unwrap();
     let mut state = State {
         header: 0,
         backend: "blue",
@@ -386,10 +384,8 @@ async fn config_changes_under_load_fail_no_requests() {
     while let Some(result) = clients.join_next().await {
         result.unwrap();
     }
-    let (responses, handshakes) = (
-        shared.responses.load(Ordering::Relaxed),
-        shared.handshakes.load(Ordering::Relaxed),
-    );
+    let responses = shared.responses.load(Ordering::Relaxed);
+    let handshakes = shared.handshakes.load(Ordering::Relaxed);
     println!("{seconds} changes, {responses} requests, {handshakes} handshakes");
     let failures = std::mem::take(&mut *shared.failures.lock().unwrap());
     assert!(

@@ -29,7 +29,9 @@ async fn zone_accepts_global_token_until_it_is_revoked_or_its_key_is_deleted() {
         let get = ["get", "meshes", "--token", token.trim()];
         deployment.torii_in("east", &get, "").await
     };
-    let (jo, kim, lee) = (issue("jo").await, issue("kim").await, issue("lee").await);
+    let jo = issue("jo").await;
+    let kim = issue("kim").await;
+    let lee = issue("lee").await;
     in_east(&jo).await.unwrap();
     let get = ["get", "globalsecrets", "-o", "yaml"];
     let secrets = deployment.torii_in("east", &get, "").await.unwrap();
@@ -69,7 +71,8 @@ async fn zone_contexts_come_from_global_and_work_without_it_but_only_in_their_zo
         deployment.torii(&arguments, "").await
     };
     let address = format!("https://{}:5682", layout.node_address(0));
-    let (ca, token_file) = (layout.global_ca().display().to_string(), path("jo.token"));
+    let ca = layout.global_ca().display().to_string();
+    let token_file = path("jo.token");
     let add = ["context", "add", "work", "--address", &address];
     let add = [&add[..], &["--ca-file", &ca, "--token-file", &token_file]].concat();
     let generate = ["generate", "user-token", "--name", "jo"];

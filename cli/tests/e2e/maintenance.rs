@@ -57,8 +57,10 @@ async fn wait_for_failing_schedules(deployment: &LocalDeployment, nodes: usize) 
 #[ignore = "needs Envoy"]
 async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
-    let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
+    let file = dir.path().join("a.backup");
+    let keys = dir.path().join("a.keys");
+    let file = file.to_str().unwrap();
+    let keys = keys.to_str().unwrap();
     let scheduled = dir.path().join("scheduled");
     let mut options = with_envoy();
     options.global_arguments.extend([

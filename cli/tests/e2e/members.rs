@@ -268,19 +268,16 @@ async fn rolling_restart_fails_no_writes() {
             .await
             .unwrap(),
     );
-    let (stop, written) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU64::new(0)),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let written = Arc::new(AtomicU64::new(0));
     let writers: Vec<_> = (0..2)
         .map(|writer| {
-            let (deployment, stop, written) = (
-                Arc::clone(&deployment),
-                Arc::clone(&stop),
-                Arc::clone(&written),
-            );
+            let deployment = Arc::clone(&deployment);
+            let stop = Arc::clone(&stop);
+            let written = Arc::clone(&written);
             tokio::spawn(async move {
-                let (client, name) = (deployment.client().unwrap(), format!("w{writer}"));
+                let client = deployment.client().unwrap();
+                let name = format!("w{writer}");
                 for value in 1.. {
                     if stop.load(Ordering::Relaxed) {
                         break;

@@ -45,7 +45,8 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
     let layout = deployment.layout();
     let original = layout.zone_address(0);
     let [a, b, c, last] = original.octets();
-    let (original, duplicate) = (original.to_string(), Ipv4Addr::new(a, b, c, last + 100));
+    let original = original.to_string();
+    let duplicate = Ipv4Addr::new(a, b, c, last + 100);
     let duplicate = duplicate.to_string();
     let file = |name: &str| layout.file(name).display().to_string();
     let change = async |value: &str| {

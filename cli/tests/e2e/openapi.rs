@@ -95,10 +95,8 @@ async fn control_planes_conform_to_their_documents() {
     let global = target("global", layout.node_address(0)).await;
 
     let phases = variable("TORII_OPENAPI_PHASES", "examples,fuzzing");
-    let (only, except) = (
-        "--include-operation-id-regex",
-        "--exclude-operation-id-regex",
-    );
+    let only = "--include-operation-id-regex";
+    let except = "--exclude-operation-id-regex";
     let disruptive = DISRUPTIVE_ON_GLOBAL.join("|");
     let zone_last = format!("{}|{ACCEPT_GLOBAL}", DISRUPTIVE_ON_GLOBAL[0]);
     let passed = tokio::join!(

@@ -179,10 +179,8 @@ async fn member_can_change_address_and_duplicate_is_rejected() {
 
     // Start a copy of the same node directory on another address.
     let duplicate_address = offset_address(110);
-    let (copy, data) = (
-        copy.to_str().unwrap(),
-        deployment.layout().file("copied-data"),
-    );
+    let copy = copy.to_str().unwrap();
+    let data = deployment.layout().file("copied-data");
     let run = [
         "global",
         "run",

@@ -18,7 +18,8 @@ async fn separate(
     round_trip: Duration,
     flags: &[(&str, &str)],
 ) -> Vec<DelayRelay> {
-    let (mut relays, mut redirects) = (Vec::new(), Vec::new());
+    let mut relays = Vec::new();
+    let mut redirects = Vec::new();
     for node in 0..deployment.globals().len() {
         let address = deployment.layout().node_address(node);
         let target = SocketAddr::from((address, PEER_PORT));

@@ -17,10 +17,8 @@ async fn restarted_zone_enforces_roles_without_global() {
         let generate = ["generate", "user-token", "--name", name, "--group", group];
         deployment.torii(&generate, "").await.unwrap()
     };
-    let (bo, sam) = (
-        issue("bo", "team-blog").await,
-        issue("sam", "team-shop").await,
-    );
+    let bo = issue("bo", "team-blog").await;
+    let sam = issue("sam", "team-shop").await;
     let in_east = async |token: &str, command: &str, input: &str| {
         let arguments: Vec<_> = command
             .split(' ')

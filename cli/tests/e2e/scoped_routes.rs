@@ -129,9 +129,11 @@ impl BackgroundClient {
         marker: &'static str,
     ) -> Self {
         let stop = Arc::<AtomicBool>::default();
-        let (deployment, stopped) = (deployment.clone(), stop.clone());
+        let deployment = deployment.clone();
+        let stopped = stop.clone();
         let task = tokio::spawn(async move {
-            let (mut total, mut failures) = (0, Vec::new());
+            let mut total = 0;
+            let mut failures = Vec::new();
             let probe = HttpProbe::new();
             while !stopped.load(Ordering::Relaxed) {
                 total += 1;

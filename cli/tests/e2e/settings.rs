@@ -65,7 +65,8 @@ fn switches() -> Vec<(&'static str, Arg)> {
 /// Checks every combination of flag and file, given the value that the variables have.
 fn check_switches(variable: Option<bool>) {
     for (server, switch) in switches() {
-        let (long, field) = (switch.get_long().unwrap(), switch.get_id());
+        let long = switch.get_long().unwrap();
+        let field = switch.get_id();
         let default = ["traffic-counters", "traffic-samples"].contains(&long);
         for (suffix, flag) in [
             (None, None),
@@ -129,10 +130,8 @@ fn list_flag_replaces_or_clears_list_in_file() {
         ("zone", "vip-cidr", "10.240.0.0/16", "10.241.0.0/16"),
     ] {
         let resolve = |flag: Option<&str>, file: &str| resolve(server, flag, file).unwrap();
-        let (flag, file) = (
-            format!("--{key}={in_flag}"),
-            format!("{key}: ['{in_file}']"),
-        );
+        let flag = format!("--{key}={in_flag}");
+        let file = format!("{key}: ['{in_file}']");
         assert_ne!(resolve(None, &file), resolve(None, ""), "{key}");
         assert_eq!(resolve(Some(&flag), &file), resolve(Some(&flag), ""));
         assert_eq!(

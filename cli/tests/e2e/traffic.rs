@@ -122,7 +122,8 @@ async fn settled_totals(deployment: &LocalDeployment, mark: u64) -> OutcomeCount
     let response = HttpProbe::new().send(request.unwrap()).await;
     assert_eq!(response.unwrap().status, 400);
     let has_mark = |report: &TrafficReport| total(report, |counts| counts.rejected) == mark;
-    let (client, query) = (deployment.client().unwrap(), level(TrafficLevel::Gateway));
+    let client = deployment.client().unwrap();
+    let query = level(TrafficLevel::Gateway);
     let report = wait_for_report(&client, &query, "the mark is counted", has_mark).await;
     report.rows[0].total
 }
@@ -133,7 +134,8 @@ async fn counters_match_client_across_change_and_restart() {
     let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let before = settled_totals(&deployment, 1).await;
-    let (sent, is_done) = (ClientCounts::default(), Cell::new(false));
+    let sent = ClientCounts::default();
+    let is_done = Cell::new(false);
     let load = || async {
         while !is_done.get() {
             sent.send(&deployment, "east", "/").await;

@@ -47,7 +47,8 @@ async fn check_ipv6(control_plane: &Server) {
     let wait_for_prefix = async |prefix: &str| {
         let description = format!("the hostname resolves to an address starting with {prefix}");
         let waiting = wait_until(&description, DEADLINE, || async {
-            let (address, response) = (resolve_v6(SERVICE), curl_with(&["-6", &url]));
+            let address = resolve_v6(SERVICE);
+            let response = curl_with(&["-6", &url]);
             let is_expected =
                 address.starts_with(prefix) && response.contains(ZONE) == (prefix == ipv6_prefix);
             is_expected
@@ -100,7 +101,8 @@ async fn run_in_namespace() {
     let wait_for_vip = async |network: &str| {
         let description = format!("the hostname is reachable at a VIP starting with {network}");
         let reached = wait_until(&description, DEADLINE, || async {
-            let (address, response) = (resolve_v4(SERVICE), curl(&format!("http://{SERVICE}/")));
+            let address = resolve_v4(SERVICE);
+            let response = curl(&format!("http://{SERVICE}/"));
             (address.starts_with(network) && response.contains(ZONE))
                 .then_some(address.clone())
                 .ok_or_else(|| format!("{address}: {response}"))

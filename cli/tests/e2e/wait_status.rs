@@ -159,7 +159,8 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
     assert!(stderr.contains("has not responded"), "{stderr}");
     expect_exit_code(3, check_status(&deployment).await);
     // Without a description of the change, the client sends `GET /torii/propagation/{revision}`.
-    let (client, plain) = (deployment.client().unwrap(), WaitRequest::default());
+    let client = deployment.client().unwrap();
+    let plain = WaitRequest::default();
     let revision = client.status().await.unwrap().revision;
     let first = client.watch_propagation(revision, &plain, DEADLINE, |_| true);
     let first = first.await.unwrap().unwrap();

@@ -195,7 +195,8 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         .unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
     deployment.apply(mesh).await.unwrap();
-    let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
+    let certificate = "vault.ca-builtin-cert-ca";
+    let key = "vault.ca-builtin-key-ca";
     for zone in ["east", "west"] {
         wait_for_secret(&deployment, zone, "vault", certificate, true).await;
         wait_for_secret(&deployment, zone, "vault", key, false).await;
@@ -297,7 +298,8 @@ async fn trusted_zone_gets_ca_key_of_every_mesh_that_it_has_proxies_of() {
     deployment.wait_global_ready(0).await.unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
     deployment.apply(mesh).await.unwrap();
-    let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
+    let certificate = "vault.ca-builtin-cert-ca";
+    let key = "vault.ca-builtin-key-ca";
     for zone in ["west", "east"] {
         wait_for_secret(&deployment, zone, "vault", certificate, true).await;
         let proxy = format!(

@@ -22,7 +22,8 @@ pub struct MeshClient(Vec<String>);
 impl MeshClient {
     /// Returns the client that has all of these sets of tags, such as those of its inbounds.
     pub fn new<'a>(mesh: &str, tags: impl IntoIterator<Item = &'a Value>) -> Self {
-        let (mut ids, mut uris) = (BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut uris = BTreeSet::new();
         for (key, value) in tags.into_iter().filter_map(Value::as_object).flatten() {
             if key == "kuma.io/service" {
                 ids.insert(format!("spiffe://{mesh}/{}", text(value)));

@@ -116,7 +116,8 @@ pub(super) fn position(text: &str, zone: &str, mesh: &str) -> Option<usize> {
     }
     let mut positions = text.match_indices(zone).map(|(start, _)| start);
     positions.find(|&start| {
-        let (before, after) = (&text[..start], &text[start + zone.len()..]);
+        let before = &text[..start];
+        let after = &text[start + zone.len()..];
         let starts_part = before.ends_with(['.', '_'])
             || spiffe_id.is_some() && before.ends_with('/')
             || before

@@ -158,10 +158,8 @@ pub fn cluster_services(objects: &[KumaDocument]) -> Vec<Value> {
                 }
             }
         } else if object.label(label::HEADLESS_SERVICE) == Some("false") {
-            let (name, namespace) = (
-                &object.key.name,
-                text(&object.value["metadata"]["namespace"]),
-            );
+            let name = &object.key.name;
+            let namespace = text(&object.value["metadata"]["namespace"]);
             for port in items(&object.spec()["ports"]) {
                 let tag = format!("{name}_{namespace}_svc_{}", port["port"]);
                 add(
@@ -182,7 +180,8 @@ pub fn cluster_services(objects: &[KumaDocument]) -> Vec<Value> {
 pub fn withheld_keys(objects: &[KumaDocument], stored: &StoredResources) -> Vec<String> {
     let of_kind = |kind| objects.iter().filter(move |object| object.kind() == kind);
     let withheld = of_kind("Mesh").filter_map(|mesh| {
-        let (name, mtls) = (&mesh.key.name, &mesh.spec()["mtls"]);
+        let name = &mesh.key.name;
+        let mtls = &mesh.spec()["mtls"];
         of_kind("Dataplane").find(|proxy| proxy.key.mesh == *name)?;
         let mut backends = items(&mtls["backends"]).iter();
         let backend = backends.find(|backend| backend["name"] == mtls["enabledBackend"])?;

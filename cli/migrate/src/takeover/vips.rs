@@ -67,7 +67,8 @@ fn service_vip(document: &KumaDocument) -> Result<Option<(Arc<str>, Ipv4Addr)>, 
         return Ok(None);
     }
     let status = &document.value["status"];
-    let (listed, single) = (items(&status["vips"]).first(), &status["vip"]);
+    let listed = items(&status["vips"]).first();
+    let single = &status["vip"];
     let vip = listed.unwrap_or(single);
     let Some(vip) = parse(&vip["ip"])? else {
         return Ok(None);

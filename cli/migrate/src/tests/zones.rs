@@ -36,7 +36,8 @@ fn everyone(action: &str) -> String {
 
 /// Imports `east` into `east-2`. `current` is at Torii's global control plane.
 fn replace_east(input: &[&str], current: Option<&[&str]>) -> Imported {
-    let (mode, stored) = (Mode::Zone("east-2".to_owned()), StoredResources::new());
+    let mode = Mode::Zone("east-2".to_owned());
+    let stored = StoredResources::new();
     import_with_current(mode, &[&[ZONES], input].concat(), &stored, current)
 }
 
@@ -143,8 +144,10 @@ fn own_zone_and_similar_text_are_not_references() {
 
 #[test]
 fn denial_is_covered_only_where_it_stays_in_effect() {
-    let (old, new) = (web_in("east", "Deny"), web_in("east-2", "Deny"));
-    let (allow, deny) = (everyone("Allow"), everyone("Deny"));
+    let old = web_in("east", "Deny");
+    let new = web_in("east-2", "Deny");
+    let allow = everyone("Allow");
+    let deny = everyone("Deny");
     let in_west = |name, from: &[&str]| permission(name, "west", API, from);
     assert!(!is_uncovered(&[&in_west("a", &[&allow, &old, &new])]));
     assert!(!is_uncovered(&[&in_west("a", &[&deny, &old])]));
@@ -209,7 +212,8 @@ fn other_restrictions_need_an_equivalent_for_new_zone() {
 
 #[test]
 fn changes_since_zones_left_kuma_are_taken_into_account() {
-    let (old, new) = (web_in("east", "Deny"), web_in("east-2", "Deny"));
+    let old = web_in("east", "Deny");
+    let new = web_in("east-2", "Deny");
     let versions =
         |zone| [&[&*old][..], &[&old, &new]].map(|from| permission("deny", zone, API, from));
     let [before, extended] = versions("west");

@@ -100,7 +100,8 @@ pub(super) fn show(
     output: OutputFormat,
     terminal: Terminal,
 ) -> Result<Exit, Failure> {
-    let (mut events, mut skipped) = (Vec::new(), 0_usize);
+    let mut events = Vec::new();
+    let mut skipped = 0_usize;
     for path in files {
         let failed = |source| Failure::Read {
             path: path.clone(),

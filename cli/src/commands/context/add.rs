@@ -67,7 +67,8 @@ impl Add {
         match client.with_retry_timeout(Duration::ZERO).ping().await {
             Ok(_) => {}
             Err(rejected) if matches!(rejected.status(), Some(401 | 403)) => {
-                let (name, reason) = (&self.name, rejected.summary());
+                let name = &self.name;
+                let reason = rejected.summary();
                 return Err(Failure::Other(format!(
                     "failed to add context {name}: --token-file: {reason}"
                 )));

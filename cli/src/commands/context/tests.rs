@@ -64,7 +64,8 @@ fn show_hides_token() {
 #[test]
 fn context_can_be_added_renamed_and_deleted() {
     let (dir, flag) = context_file();
-    let (ca, token) = (dir.path().join("ca.crt"), dir.path().join("jo.token"));
+    let ca = dir.path().join("ca.crt");
+    let token = dir.path().join("jo.token");
     fs::write(&ca, "PEM").unwrap();
     let generated = rcgen::generate_simple_self_signed(vec!["a".to_owned()]).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();

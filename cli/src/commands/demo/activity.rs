@@ -84,7 +84,8 @@ async fn restart_when_killed(server: &Server) -> LocalError {
         match server.check().await {
             Ok(()) => sleep(Duration::from_secs(1)).await,
             Err(LocalError::Exited { status, .. }) if status.contains("SIGKILL") => {
-                let (name, delay) = (server.name(), RESTART_DELAY.as_secs());
+                let name = server.name();
+                let delay = RESTART_DELAY.as_secs();
                 print_stderr(&format!("{name} was killed; restarting it in {delay} s"));
                 server.kill9().await;
                 sleep(RESTART_DELAY).await;

@@ -70,7 +70,8 @@ impl CrossMeshCheck {
             let index = deployment.zone(zone)?.index;
             Ok::<_, LocalError>(deployment.layout().zone_address(index).to_string())
         };
-        let (local_ip, remote_ip) = (address(local)?, address(remote)?);
+        let local_ip = address(local)?;
+        let remote_ip = address(remote)?;
         deployment.apply(MESHES).await?;
         let documents = [
             (remote, "shelf", BACKEND),

@@ -42,7 +42,8 @@ impl Shop {
         progress: &SharedProgress,
     ) -> Result<Self, LocalError> {
         deployment.apply(MESH).await?;
-        let (mut gateways, mut mesh_proxies) = (Vec::new(), Vec::new());
+        let mut gateways = Vec::new();
+        let mut mesh_proxies = Vec::new();
         for (zone, services) in ZONES {
             progress.step(&format!(
                 "starting a gateway, a zone ingress and a sidecar in zone {zone}"

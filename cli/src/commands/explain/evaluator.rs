@@ -41,7 +41,8 @@ impl Evaluator {
     ) -> Result<Explanation, Failure> {
         match self {
             Self::Files(manifests, zone) => {
-                let (documents, zone) = (manifests.documents(), zone.as_deref());
+                let documents = manifests.documents();
+                let zone = zone.as_deref();
                 Ok(torii_offline::explain(
                     documents,
                     query,
@@ -160,7 +161,8 @@ fn gateway_problem(explanation: &Explanation) -> BackendProblem {
     let expected_host = hosts.others.iter().find(|host| host.name != "*");
     let (status, reason) = match (&explanation.outcome, expected_host) {
         (RequestOutcome::Answered(reply), Some(host)) if is_wrong_host => {
-            let (sent, expected) = (&explanation.request.host, &host.name);
+            let sent = &explanation.request.host;
+            let expected = &host.name;
             let reason = format!("it has no route for Host {sent}; send Host: {expected}");
             (Some(reply.status), reason)
         }

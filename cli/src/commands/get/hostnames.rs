@@ -69,7 +69,8 @@ fn print_tables(list: &HostnameList) -> Result<(), Failure> {
         let address = format_addresses(name);
         for hostname in [&name.name].into_iter().chain(&name.aliases) {
             for port in &name.ports {
-                let (number, meshes) = (port.port.to_string(), format_meshes(&port.meshes));
+                let number = port.port.to_string();
+                let meshes = format_meshes(&port.meshes);
                 assigned.plain_row([
                     hostname.as_str(),
                     &address,

@@ -183,10 +183,8 @@ impl MeshCaCommand {
         secrets: &CaSecrets,
         terminal: Terminal,
     ) -> Result<(), Failure> {
-        let (wait, keys) = (
-            Wait::for_current_version(self.timeout),
-            secrets.current.to_vec(),
-        );
+        let wait = Wait::for_current_version(self.timeout);
+        let keys = secrets.current.to_vec();
         let mut result = wait
             .run(client, client.revision().await?, keys, terminal)
             .await;

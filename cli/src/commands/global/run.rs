@@ -49,7 +49,8 @@ impl Run {
             store_dir: config.store_dir(),
         })
         .await?;
-        let (data_dir, port) = (config.data_dir.clone(), config.api_port);
+        let data_dir = config.data_dir.clone();
+        let port = config.api_port;
         let on_first_start = |admin: &GlobalAdminCredentials| {
             let context =
                 initial_context::build(&admin.addresses, port, &admin.ca_pem, &admin.token);

@@ -76,7 +76,8 @@ pub(in crate::commands) fn read_files(
             )));
         }
         if name == "-" {
-            let (name, mut text) = ("standard input", String::new());
+            let name = "standard input";
+            let mut text = String::new();
             io::stdin()
                 .read_to_string(&mut text)
                 .map_err(|error| read_error(Path::new(name), error))?;
@@ -206,7 +207,8 @@ mod tests {
             symlink(target, dir.join(link)).unwrap();
         }
         let relative = |text: &str| text.replace(&format!("{}/", root.path().display()), "");
-        let (paths, mut warnings) = ([dir.clone()], Vec::new());
+        let paths = [dir.clone()];
+        let mut warnings = Vec::new();
         let files = read_files(&paths, &mut |warning| {
             warnings.push(relative(&warning.to_string()))
         })

@@ -224,7 +224,8 @@ impl<'a> Comparison<'a> {
         if !self.runs_kuma(zone) {
             return Ok(None);
         }
-        let (id, name) = (&proxy.id, &proxy.listed_name);
+        let id = &proxy.id;
+        let name = &proxy.listed_name;
         let dump: Result<Option<Value>, _> = match &self.api {
             Some((api, _)) => {
                 let collection = match id {

@@ -56,7 +56,8 @@ impl KumaApiFlags {
 
     /// Returns `None` without `--from`.
     pub(super) fn client(&self) -> Result<Option<KumaApi>, Failure> {
-        let (ca, token) = (&self.from_ca_file, &self.from_token_file);
+        let ca = &self.from_ca_file;
+        let token = &self.from_token_file;
         let client = |url| KumaApi::new(url, ca.as_deref(), token.as_deref());
         self.from.as_ref().map(client).transpose()
     }

@@ -110,7 +110,8 @@ impl TakeOverZone {
                 self.record_file().display()
             )])?;
         }
-        let (mut imported, mut ended) = (documents.as_slice(), Vec::new());
+        let mut imported = documents.as_slice();
+        let mut ended = Vec::new();
         if takeover::is_cluster_export(&documents) {
             self.refuse(&takeover::withheld_keys(&documents, &stored))?;
             ended = self
@@ -174,7 +175,8 @@ impl TakeOverZone {
     ) -> Result<Exit, Failure> {
         let imported = [plan.resources(), takeover::cluster_services(documents)].concat();
         let mut report = plan.into_report(&BatchResponse::default(), None);
-        let (zone, file) = (&self.zone, self.record_file());
+        let zone = &self.zone;
+        let file = self.record_file();
         let record = |checksum: &str| {
             fs::write(&file, checksum).map_err(|error| {
                 Failure::Other(format!("failed to write {}: {error}", file.display()))
@@ -210,7 +212,8 @@ impl TakeOverZone {
 
     /// Connects to the zone, which must have the meshes that the resources belong to.
     async fn connect(&self, terminal: Terminal) -> Result<RestClient, Failure> {
-        let (client, zone) = (connect(&self.connection, terminal)?, &self.zone);
+        let client = connect(&self.connection, terminal)?;
+        let zone = &self.zone;
         let status = client.status().await?;
         if status.role != ControlPlaneRole::Zone || status.name != *zone {
             return Err(Failure::Usage(format!(

@@ -122,10 +122,8 @@ struct DifferentAnswer {
 
 impl VerifyMigration {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (old, new) = (
-            self.gateway(&self.old).await?,
-            self.gateway(&self.new).await?,
-        );
+        let old = self.gateway(&self.old).await?;
+        let new = self.gateway(&self.new).await?;
         let RequestList {
             mut requests,
             mut not_covered,
@@ -150,7 +148,8 @@ impl VerifyMigration {
                 let host = self.host().or_else(|| self.old.host_str());
                 request.host = host.unwrap_or_default().to_owned();
             }
-            let (mut from_old, mut from_new) = (Vec::new(), Vec::new());
+            let mut from_old = Vec::new();
+            let mut from_new = Vec::new();
             for _ in 0..SAMPLES {
                 pace.tick().await;
                 let answers = tokio::join!(old.send(&request), new.send(&request));
@@ -281,7 +280,8 @@ impl VerifyOutput {
         } else {
             table.render()
         };
-        let (different, requests) = (self.different.len(), self.requests);
+        let different = self.different.len();
+        let requests = self.requests;
         text.push_str(&format!("{different} of {requests} answers differ\n"));
         for (status, count) in &self.same {
             text.push_str(&format!("the same, with status {status}: {count}\n"));
@@ -333,7 +333,8 @@ impl Gateway<'_> {
         }
         body.truncate(MAX_BODY_BYTES);
         let port = self.url.port_or_known_default().unwrap_or_default();
-        let (status, headers) = (response.status(), response.headers());
+        let status = response.status();
+        let headers = response.headers();
         Ok(GatewayAnswer::new(
             status,
             headers,

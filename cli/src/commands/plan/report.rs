@@ -43,7 +43,8 @@ impl Report {
             .iter()
             .filter(|effect| !effect.xds.is_empty())
         {
-            let (name, zones) = (&gateway.gateway, gateway.zones.join(", "));
+            let name = &gateway.gateway;
+            let zones = gateway.zones.join(", ");
             let title = format!("Envoy configuration of {name} in {zones}");
             report.add_diff(&title, &xds_diff(gateway, color)?);
         }
@@ -90,7 +91,8 @@ impl Report {
     /// become a link, an image or a mention in a pull request.
     pub(super) fn markdown(&self) -> String {
         let sections = self.0.iter().map(|section| {
-            let (title, body) = (section.title.replace('<', "&lt;"), section.lines.join("\n"));
+            let title = section.title.replace('<', "&lt;");
+            let body = section.lines.join("\n");
             if body.is_empty() {
                 return format!("### {title}");
             }

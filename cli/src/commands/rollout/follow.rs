@@ -156,7 +156,8 @@ impl Follower<'_> {
                 self.progress.line(&format!("  {}", zone_headline(zone)));
             }
             if zone.state == RolloutZoneState::Baking {
-                let (baked, bake) = (zone.baked_seconds, zone.bake_seconds);
+                let baked = zone.baked_seconds;
+                let bake = zone.bake_seconds;
                 message.push_str(&format!(", {} {baked}s/{bake}s", zone.zone));
             }
         }

@@ -135,7 +135,8 @@ impl WantedProxy {
             ANY => (key.clone(), "any".to_owned()),
             value => (key.clone(), value.to_owned()),
         });
-        let (mesh, name) = (text(&document["mesh"]), text(&document["name"]));
+        let mesh = text(&document["mesh"]);
+        let name = text(&document["name"]);
         Some(Self {
             gateway: format!("MeshGateway {mesh}/{name}"),
             ports: tcp_ports(&document["conf"]["listeners"]),
@@ -170,8 +171,9 @@ fn choose(
             proxy.gateway.clone(),
         )
     });
-    let (mut proxies, mut warnings, mut owners) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+    let mut proxies = BTreeSet::new();
+    let mut warnings = BTreeSet::new();
+    let mut owners = BTreeMap::new();
     for proxy in &wanted {
         match proxy
             .ports
@@ -274,7 +276,8 @@ impl<'a> Proxies<'a> {
 
     fn start(&mut self, proxy: GatewayProxy, server: Server) {
         let server = Arc::new(server);
-        let (supervised, terminal) = (Arc::clone(&server), self.terminal);
+        let supervised = Arc::clone(&server);
+        let terminal = self.terminal;
         let task = tokio::spawn(async move {
             let Err(failure) = keep_running(&supervised, false, terminal).await;
             error::report(&failure, terminal);
@@ -346,7 +349,8 @@ impl<'a> Proxies<'a> {
 
     /// Makes sure that a proxy runs and has a token. An old one may have expired while the host was off.
     async fn provide(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
-        let (dir, file) = (&self.processes.dir, proxy.file(TOKEN_FILE));
+        let dir = &self.processes.dir;
+        let file = proxy.file(TOKEN_FILE);
         let saved = fs::read_to_string(dir.file(&file)).unwrap_or_default();
         if torii_auth::Validity::from_token(&saved)
             .is_none_or(|validity| !validity.contains(clock::now()))
@@ -385,10 +389,8 @@ mod tests {
             json!({"kind": "Gateway", "metadata": metadata, "spec": {"listeners": listeners}})
         };
         let mesh_gateway = |name, service, port| {
-            let (selectors, conf) = (
-                json!([{"match": {SERVICE: service}}]),
-                json!({"listeners": [{"port": port}]}),
-            );
+            let selectors = json!([{"match": {SERVICE: service}}]);
+            let conf = json!({"listeners": [{"port": port}]});
             json!({"type": "MeshGateway", "mesh": "default", "name": name, "creationTime": "2026-03", "selectors": selectors, "conf": conf})
         };
         let gateways = [

@@ -162,7 +162,8 @@ impl Processes {
 
     fn server(&self, name: &str, command: &str, flags: Vec<String>) -> Server {
         let arguments = [vec![command.to_owned(), "run".to_owned()], flags].concat();
-        let (launcher, context) = (Launcher::from_binary(&self.binary), self.context.clone());
+        let launcher = Launcher::from_binary(&self.binary);
+        let context = self.context.clone();
         let server = Server::attached(name, launcher, &self.binary, arguments, context);
         // A host's only process says itself when it is ready.
         if !self.has_remote_zone && std::env::var_os(FILTER_ENV_VAR).is_none() {
@@ -219,7 +220,8 @@ impl Processes {
     ) -> Result<LocalAdmin, Failure> {
         let file = self.dir.file(part).join("context.yaml");
         let ready = SocketAddr::new(loopback(self.address), ready_port);
-        let (probe, ready) = (HttpProbe::new(), format!("http://{ready}/ready"));
+        let probe = HttpProbe::new();
+        let ready = format!("http://{ready}/ready");
         // A global node waits for a majority, however long that takes.
         let timeout = Duration::from_secs(u32::MAX.into());
         wait_until(part, timeout, || async {

@@ -51,7 +51,8 @@ impl RouteTest {
     /// Converts a sample to a test. Returns `None` if its host and path do not form a URL.
     pub(in crate::commands) fn from_sample(sample: SampledRoute) -> Option<Self> {
         let request = sample.request;
-        let (scheme, host) = (request.scheme(), host_and_port(&request.authority).0);
+        let scheme = request.scheme();
+        let host = host_and_port(&request.authority).0;
         let port = request.port?;
         let url = format!("{scheme}://{host}:{port}{}", request.target);
         Some(Self {

@@ -43,7 +43,9 @@ impl TestResult {
 
     fn reasons(&self) -> impl Iterator<Item = String> {
         self.mismatches.iter().map(|mismatch| {
-            let (field, expected, actual) = (&mismatch.field, &mismatch.expected, &mismatch.actual);
+            let field = &mismatch.field;
+            let expected = &mismatch.expected;
+            let actual = &mismatch.actual;
             format!("{field}: expected {expected}, got {actual}")
         })
     }

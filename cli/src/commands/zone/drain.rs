@@ -256,7 +256,8 @@ impl<'a> Order<'a> {
         &self,
         change: impl FnOnce(Option<Value>) -> Option<Value>,
     ) -> Result<(), Failure> {
-        let (kind, name) = (&Zone::DESCRIPTOR, &self.target.zone);
+        let kind = &Zone::DESCRIPTOR;
+        let name = &self.target.zone;
         let (mut zone, etag) = match self.client.get_with_etag(kind, "", name).await {
             // A zone has no Zone of its own until its first drain.
             Err(ClientError::Rejected(problem)) if problem.status == 404 && self.is_local => {
@@ -283,7 +284,8 @@ impl<'a> Order<'a> {
         &mut self,
         is_drain: bool,
     ) -> Result<Option<ReportedZone>, Failure> {
-        let (deadline, name) = (Instant::now() + APPLY_TIMEOUT, &self.target.zone);
+        let deadline = Instant::now() + APPLY_TIMEOUT;
+        let name = &self.target.zone;
         let cause = loop {
             let status = self.client.status().await?;
             let zone = status.zones.into_iter().find(|zone| zone.name == *name);
@@ -323,7 +325,8 @@ impl<'a> Order<'a> {
 
     /// Reports the connections that stay open in a drained zone.
     async fn count_connections(&mut self, zone: &ReportedZone) -> Result<(), Failure> {
-        let (mut web_sockets, mut tcp) = (0, 0);
+        let mut web_sockets = 0;
+        let mut tcp = 0;
         let gateways = zone.proxies.iter().filter(|proxy| {
             proxy.r#type == ReportedProxyType::BuiltinGateway
                 && proxy.state != ProxyState::Disconnected

@@ -21,7 +21,8 @@ fn page_is_up_to_date() {
     let read = |name| fs::read_to_string(root().join("deploy/helm/torii").join(name)).unwrap();
     let schema: Value = serde_json::from_str(&read("values.schema.json")).unwrap();
     let defaults: Value = serde_saphyr::from_str(&read("values.yaml")).unwrap();
-    let (mut general, mut sections) = (Vec::new(), Vec::new());
+    let mut general = Vec::new();
+    let mut sections = Vec::new();
     for (name, schema) in schema["properties"].as_object().unwrap() {
         let rows = rows(name, schema, defaults.get(name));
         if schema.get("properties").is_some() {

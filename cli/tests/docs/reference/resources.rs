@@ -97,7 +97,8 @@ fn overview(kinds: &[&Descriptor]) -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let (plural, short) = (code([kind.plural]), code(kind.short_names));
+        let plural = code([kind.plural]);
+        let short = code(kind.short_names);
         [name, plural, short, scope.to_owned(), written_on.to_owned()]
     });
     let columns = ["Kind", "Plural", "Short name", "Scope", "Written on"];

@@ -78,7 +78,8 @@ impl Client {
             let output = tokio::time::timeout(DEADLINE, command.kill_on_drop(true).output());
             outputs.push(match output.await {
                 Ok(Ok(output)) => {
-                    let (out, err) = (output.stdout, output.stderr);
+                    let out = output.stdout;
+                    let err = output.stderr;
                     String::from_utf8_lossy(&[out, err].concat()).into_owned()
                 }
                 Ok(Err(error)) => error.to_string(),

@@ -141,7 +141,8 @@ impl ClientFixture {
         address: SocketAddr,
         protocol: &str,
     ) {
-        let (ip, port) = (address.ip(), address.port());
+        let ip = address.ip();
+        let port = address.port();
         let dataplane = format!(
             "{{type: Dataplane, mesh: default, name: {name}, networking: {{address: {ip}, inbound: [{{port: {port}, \
              tags: {{kuma.io/service: {service}, kuma.io/protocol: {protocol}}}}}]}}}}"
@@ -171,7 +172,8 @@ impl ClientFixture {
 
     /// Starts nginx, if installed, as a reverse proxy with default settings.
     async fn with_nginx(mut self) -> Self {
-        let (address, home) = (self.address(), self.home.path());
+        let address = self.address();
+        let home = self.home.path();
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|kind| format!("{kind}_temp_path {}/{kind};", home.display()));
         let settings = format!(

@@ -96,7 +96,8 @@ impl WebService {
         tokio::spawn(async move {
             while let Some(Ok((stream, _))) = web.stop.run_until_cancelled(listener.accept()).await
             {
-                let (stop, web) = (web.stop.clone(), web.clone());
+                let stop = web.stop.clone();
+                let web = web.clone();
                 tokio::spawn(async move {
                     let service = service_fn(move |request| web.clone().handle(request));
                     let builder = auto::Builder::new(TokioExecutor::new());
@@ -245,7 +246,8 @@ pub(super) async fn start_chat(address: SocketAddr) {
 
 async fn serve_websocket(stream: &mut TcpStream) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let (mut upgrade, mut key) = (false, None);
+    let mut upgrade = false;
+    let mut key = None;
     loop {
         let mut line = String::new();
         stream.read_line(&mut line).await?;

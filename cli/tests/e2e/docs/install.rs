@@ -123,7 +123,9 @@ impl SimulatedHosts {
 
     /// Like [`Self::run_guide`], for the text of a page.
     async fn run_text(&self, text: &str, is_selected: impl Fn(&str) -> bool) -> String {
-        let (mut heading, mut hosts, mut output) = ("", None, String::new());
+        let mut heading = "";
+        let mut hosts = None;
+        let mut output = String::new();
         let mut variables = BTreeMap::new();
         let mut lines = text.lines();
         while let Some(line) = lines.next() {

@@ -135,7 +135,8 @@ impl ExampleRunner {
             .spawn(command, stdout.reopen().unwrap(), stderr.reopen().unwrap())
             .await;
         let status = tokio::time::timeout(DEADLINE, child.wait()).await;
-        let (stdout, stderr) = (read_lossy(stdout.path()), read_lossy(stderr.path()));
+        let stdout = read_lossy(stdout.path());
+        let stderr = read_lossy(stderr.path());
         let failure = match status.map(Result::unwrap) {
             Ok(status) if status.success() => return stdout,
             Ok(status) => status.to_string(),

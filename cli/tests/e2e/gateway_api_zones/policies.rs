@@ -22,10 +22,8 @@ spec:
 pub(super) async fn apply_and_check(deployment: &LocalDeployment) {
     // First, because a patch of listeners changes the route tables, which refills the limit.
     check_unmatched_patch(deployment).await;
-    let (timeout, limit) = (
-        "http: {requestTimeout: 77s}",
-        "local: {http: {requestRate: {num: 1, interval: 1h}}}",
-    );
+    let timeout = "http: {requestTimeout: 77s}";
+    let limit = "local: {http: {requestRate: {num: 1, interval: 1h}}}";
     let documents = [
         route("limited", "{name: edge}", "demo-app"),
         policy(

@@ -125,7 +125,8 @@ async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
 
     let kuma = STANDARD.decode(text(&recorded, "bootstrap")).unwrap();
     let kuma: Value = serde_saphyr::from_str(std::str::from_utf8(&kuma).unwrap()).unwrap();
-    let (kuma, torii) = (flatten(&kuma), flatten(&document));
+    let kuma = flatten(&kuma);
+    let torii = flatten(&document);
     let may_differ = |path: &String| {
         INTENTIONAL_DIFFERENCES
             .iter()

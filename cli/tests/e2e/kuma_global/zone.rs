@@ -42,7 +42,8 @@ impl ZoneProcess {
     /// Starts a zone in the deployment's directory, on the address reserved for its first zone.
     pub(crate) async fn start(deployment: &LocalDeployment, global: &FakeKumaGlobal) -> Self {
         let layout = deployment.layout();
-        let (data, log) = (layout.data_dir(ZONE), layout.log(ZONE));
+        let data = layout.data_dir(ZONE);
+        let log = layout.log(ZONE);
         let context = data.join("context.yaml");
         let address = layout.zone_address(0);
         let out = std::fs::File::create(&log).unwrap();

@@ -239,7 +239,8 @@ impl KumaInstallation {
 
     /// Runs steps 2 and 3 of the guide, and returns the number of commands.
     pub(super) async fn move_global(&self, site: &mut KumaSite) -> usize {
-        let (import, adopt) = (section(PAGE, "2."), section(PAGE, "3."));
+        let import = section(PAGE, "2.");
+        let adopt = section(PAGE, "3.");
         let mut commands = run_commands(site, &import).await;
         // Each step can be run again.
         run_commands(site, &import).await;

@@ -86,7 +86,8 @@ async fn guide_changes_no_answer() {
 async fn migrate(site: &mut KumaSite) {
     let resources = read_resources("migration.yaml");
     let kuma = Box::pin(KumaInstallation::start(site, &resources, &PROXIES, false)).await;
-    let (old, new) = (gateway_answers("10.1.0.20"), gateway_answers("10.1.0.21"));
+    let old = gateway_answers("10.1.0.20");
+    let new = gateway_answers("10.1.0.21");
     KumaInstallation::wait_until_settled(site, &old).await;
     let traffic = Traffic::start(site, old);
     KumaInstallation::start_torii(site).await;

@@ -81,10 +81,8 @@ async fn run(site: &mut KumaSite, product: &str, address: &str, flags: &str) -> 
         site.start_kuma_dp(&format!("--dataplane-file {file}.yaml {flags}"))
             .await;
     }
-    let (gateway, client) = (
-        format!("http://{address}:8080/"),
-        format!("http://{address}:9001/"),
-    );
+    let gateway = format!("http://{address}:8080/");
+    let client = format!("http://{address}:9001/");
     wait_for_answer(site, &gateway, DENIED).await;
     site.runner.run("kumactl apply -f permission.yaml").await;
     wait_for_answer(site, &gateway, "200 app").await;

@@ -20,7 +20,8 @@ impl KumaSite {
     /// Runs the test with this name in a new network namespace.
     pub(super) async fn run(test: &str, body: impl AsyncFnOnce(&mut Self)) {
         const IN_NAMESPACE_ENV: &str = "TORII_TEST_INSIDE";
-        let (programs, envoy) = (torii_testing::kuma_programs(), torii_testing::envoy());
+        let programs = torii_testing::kuma_programs();
+        let envoy = torii_testing::envoy();
         if std::env::var_os(IN_NAMESPACE_ENV).is_none() {
             rerun_in_namespace(&format!("kuma_programs::{test}"), IN_NAMESPACE_ENV, &envoy);
             return;

@@ -86,7 +86,8 @@ async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
 /// Runs a section of the guide for a zone. Here, all control planes and their files share one host.
 async fn run_step(site: &mut KumaSite, title: &str, zone: &str) -> usize {
     let (network, base) = network_and_ports(zone);
-    let (xds, diagnostics) = (base + 78, base + 80);
+    let xds = base + 78;
+    let diagnostics = base + 80;
     let ports = format!("zone run --dataplane-port {xds} --diagnostics-port {diagnostics}");
     let text = section(PAGE, title)
         .replace("east", zone)

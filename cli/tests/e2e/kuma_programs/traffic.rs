@@ -97,7 +97,8 @@ pub(super) async fn wait_for_answers(
 ) {
     let ca = gateway_ca(site);
     let settled = wait_until("the expected answers", 3 * DEADLINE, || async {
-        let (start, mut rounds) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut rounds = 0;
         while rounds < 10 || start.elapsed() < period {
             for (url, expected) in answers {
                 let answer = answer(url, &ca).await;

@@ -56,7 +56,8 @@ async fn requests_with_equal_header_reach_one_endpoint(fixture: &PolicyFixture, 
     wait_until("each user stays with one endpoint", DEADLINE, || async {
         let mut hits = Vec::new();
         for user in 0..20 {
-            let (before, user) = (other.hits("GET /"), user.to_string());
+            let before = other.hits("GET /");
+            let user = user.to_string();
             for _ in 0..REQUESTS {
                 let header = (HeaderName::from_static("x-user"), user.as_str());
                 fixture.send(&Method::GET, "/", &[header]).await?;

@@ -23,7 +23,8 @@ const METRICS_PORTS: [u16; 2] = [5670, 5671];
 #[ignore = "needs Envoy"]
 async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
     let (fixture, _sidecar) = start().await;
-    let (probe, address) = (fixture.deployment.probe(), fixture.address());
+    let probe = fixture.deployment.probe();
+    let address = fixture.address();
     for port in METRICS_PORTS {
         let request = async |method, path| send(probe, address, port, &method, path, &[]).await;
         wait_until("the proxy has counted a request", DEADLINE, || async {
@@ -87,7 +88,8 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
 #[ignore = "run by `make test-telemetry`"]
 async fn prometheus_and_opentelemetry_receiver_get_telemetry() {
     let (fixture, _sidecar) = start().await;
-    let (layout, address) = (fixture.deployment.layout(), fixture.address());
+    let layout = fixture.deployment.layout();
+    let address = fixture.address();
     let received = layout.file("otlp.jsonl");
     let python = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tools/telemetry/bin/python");
     let mut receiver = Command::new(python);
@@ -167,7 +169,8 @@ fn spawn(command: &mut Command) -> Child {
 }
 
 fn start_prometheus(fixture: &PolicyFixture) -> Child {
-    let (layout, address) = (fixture.deployment.layout(), fixture.address());
+    let layout = fixture.deployment.layout();
+    let address = fixture.address();
     let targets = METRICS_PORTS.map(|port| format!("{address}:{port}"));
     let config = json!({ "scrape_configs": [{
         "job_name": "proxies",

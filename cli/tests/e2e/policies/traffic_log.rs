@@ -18,7 +18,8 @@ pub(super) async fn access_logs_reach_file_and_tcp_backends(fixture: &PolicyFixt
     let file = dir.path().join("access.log");
     let file_lines = || std::fs::read_to_string(&file).unwrap_or_default();
     let collector = LogCollector::start(SocketAddr::from((fixture.address(), 6514))).await;
-    let (path, address) = (file.display().to_string(), collector.address.to_string());
+    let path = file.display().to_string();
+    let address = collector.address.to_string();
     let replacements = [
         ("/tmp/torii-access.log", path.as_str()),
         ("127.0.0.1:6514", &address),

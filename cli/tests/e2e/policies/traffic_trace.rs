@@ -9,10 +9,8 @@ use crate::DEADLINE;
 pub(super) async fn spans_reach_selected_collector(fixture: &PolicyFixture) {
     let zipkin = fixture.start_backend(9411).await;
     let datadog = fixture.start_backend(8126).await;
-    let (zipkin_url, address) = (
-        format!("http://{}", zipkin.address),
-        fixture.address().to_string(),
-    );
+    let zipkin_url = format!("http://{}", zipkin.address);
+    let address = fixture.address().to_string();
     let replacements = [
         ("http://127.0.0.1:9411", zipkin_url.as_str()),
         ("address: 127.0.0.1", &format!("address: {address}")),

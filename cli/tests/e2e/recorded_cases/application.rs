@@ -27,7 +27,8 @@ struct Exchange {
 impl CaseApplications {
     /// Starts an application that answers with its name in the header `x-backend`.
     pub(super) async fn start(&self, name: &str, address: SocketAddr) {
-        let (shared, name) = (self.clone(), name.to_owned());
+        let shared = self.clone();
+        let name = name.to_owned();
         let respond = move |request: Request<Incoming>| {
             let host = request
                 .headers()

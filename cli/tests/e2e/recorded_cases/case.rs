@@ -122,7 +122,8 @@ impl CaseAnswer {
             .filter(|name| !self.0.contains_key(*name));
         let names = self.0.keys().map(String::as_str).chain(unlisted);
         let differences = names.filter_map(|name| {
-            let (expected, actual) = (text(self, name), text(actual, name));
+            let expected = text(self, name);
+            let actual = text(actual, name);
             (expected != actual).then(|| format!("{name} is {actual}, not {expected}"))
         });
         let differences: Vec<_> = differences.collect();

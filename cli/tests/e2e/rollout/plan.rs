@@ -176,7 +176,8 @@ async fn plan_shows_effects_on_gateways_and_real_requests() {
 }
 
 async fn deleted_route_breaks_its_share(fixture: &Fixture) {
-    let (prune, kept) = ("--prune --owner shop", routes(&["rare", "web"]));
+    let prune = "--prune --owner shop";
+    let kept = routes(&["rare", "web"]);
     let effects = fixture.effects(prune, &kept).await;
     let replay = effects.replay.as_ref().unwrap();
     let ([group], [gateway]) = (&replay.groups[..], &effects.gateways[..]) else {
@@ -347,10 +348,8 @@ async fn all_route_apis_are_planned_without_secrets(fixture: &Fixture) {
                 backend: "rpc",
             })
         };
-        let (apply, proxy) = (
-            "apply -f change.yaml",
-            api.dataplane(name, [192, 0, 2, 1].into()),
-        );
+        let apply = "apply -f change.yaml";
+        let proxy = api.dataplane(name, [192, 0, 2, 1].into());
         fixture
             .run_in(Some("north"), apply, &[proxy])
             .await

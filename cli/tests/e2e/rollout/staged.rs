@@ -62,7 +62,8 @@ async fn kuma_zone_and_proxy_without_counters_are_named_and_not_counted() {
     let uncounted = local.gateway("north").unwrap();
     uncounted.set_variable("TORII_DP_TRAFFIC_COUNTERS", Some("false"));
     uncounted.restart().await.unwrap();
-    let (probe, url) = (HttpProbe::new(), local.layout().gateway_url(0));
+    let probe = HttpProbe::new();
+    let url = local.layout().gateway_url(0);
     let request = || probe.get(&url, Some("foo.example.com"));
     wait_until("the gateway serves", DEADLINE, request)
         .await

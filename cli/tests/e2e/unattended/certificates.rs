@@ -30,10 +30,8 @@ spec:
 async fn certificate_is_served_once_it_is_valid() {
     let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
-    let (address, file) = (
-        deployment.layout().zone_address(0),
-        deployment.layout().file("site.crt"),
-    );
+    let address = deployment.layout().zone_address(0);
+    let file = deployment.layout().file("site.crt");
     // Returns both kinds of Secret, with a certificate that is valid after this many seconds.
     let secrets = |offset: i64| {
         let start = jiff::Timestamp::now().as_second() + offset;
@@ -41,7 +39,8 @@ async fn certificate_is_served_once_it_is_valid() {
         params.not_before =
             rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(start.unsigned_abs());
         let key = rcgen::KeyPair::generate().unwrap();
-        let (certificate, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+        let certificate = params.self_signed(&key).unwrap().pem();
+        let key = key.serialize_pem();
         std::fs::write(&file, &certificate).unwrap();
         let tls = json!({
             "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",

@@ -61,7 +61,8 @@ async fn gateway_sheds_load_instead_of_being_killed() {
     torii_runtime::fd_limit::raise_limit();
     let cgroup = Cgroup::create();
     let deployment = start().await;
-    let (gateway, layout) = (deployment.gateway("east").unwrap(), deployment.layout());
+    let gateway = deployment.gateway("east").unwrap();
+    let layout = deployment.layout();
     let address = layout.zone_address(0);
     let backend = tokio::spawn(serve_slowly(
         TcpListener::bind((address, 5999)).await.unwrap(),

@@ -81,7 +81,8 @@ async fn rotate_log(deployment: &LocalDeployment, pid: &str) {
 #[ignore = "needs Envoy"]
 async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
     let deployment = start().await;
-    let (gateway, layout) = (deployment.gateway("east").unwrap(), deployment.layout());
+    let gateway = deployment.gateway("east").unwrap();
+    let layout = deployment.layout();
     let readiness = SocketAddr::from((layout.zone_address(0), 9902));
     let notify_path = layout.file("notify");
     let systemd = UnixDatagram::bind(&notify_path).unwrap();
@@ -143,7 +144,8 @@ async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
 #[ignore = "needs Envoy"]
 async fn envoy_that_rejects_clusters_does_not_take_over() {
     let deployment = start().await;
-    let (gateway, layout) = (deployment.gateway("east").unwrap(), deployment.layout());
+    let gateway = deployment.gateway("east").unwrap();
+    let layout = deployment.layout();
     let wrapper = layout.file("envoy");
     let install = |arguments: &str| {
         let envoy = torii_testing::envoy();

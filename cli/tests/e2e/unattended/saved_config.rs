@@ -57,10 +57,8 @@ async fn change(deployment: &LocalDeployment, value: &str) {
 async fn gateway_starts_without_zone_until_its_token_is_revoked() {
     let options = with_mesh_gateway().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
-    let (gateway, zone) = (
-        deployment.gateway("east").unwrap(),
-        &deployment.zone("east").unwrap().control_plane,
-    );
+    let gateway = deployment.gateway("east").unwrap();
+    let zone = &deployment.zone("east").unwrap().control_plane;
     let file = deployment
         .layout()
         .data_dir("gateway-east")

@@ -48,10 +48,8 @@ async fn restore_zone(deployment: &LocalDeployment, backup: &[u8]) {
 #[ignore = "needs Envoy"]
 async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
     let deployment = start().await;
-    let (gateway, zone) = (
-        deployment.gateway("east").unwrap(),
-        &deployment.zone("east").unwrap().control_plane,
-    );
+    let gateway = deployment.gateway("east").unwrap();
+    let zone = &deployment.zone("east").unwrap().control_plane;
     let dataplane = deployment.layout().file("gateway-east.yaml");
     let for_gateway = [
         "dataplane-token",

@@ -61,10 +61,8 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     })
     .await
     .unwrap();
-    let (start, route) = (
-        ["apply", "-f", "-", "--rollout"],
-        route_with_header("x-change", "staged"),
-    );
+    let start = ["apply", "-f", "-", "--rollout"];
+    let route = route_with_header("x-change", "staged");
     let refusal = local.torii(&start, &route).await.unwrap_err();
     assert_contains(&refusal.to_string(), "finalize-upgrade");
     finalize(&local, "the cluster is at version 4").await;

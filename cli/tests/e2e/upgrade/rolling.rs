@@ -102,7 +102,8 @@ impl LoadedDeployment<'_> {
 
     /// Waits until a gateway serves a write that had not been acknowledged before this call.
     async fn wait_for_new_write(&self, gateway: &GatewayReplica<'_>) {
-        let (next, probe) = (self.writes.load(Ordering::Relaxed), HttpProbe::new());
+        let next = self.writes.load(Ordering::Relaxed);
+        let probe = HttpProbe::new();
         let condition = format!("{} serves write {next}", gateway.agent.name());
         wait_until(&condition, DEADLINE, || async {
             let response = probe.get(&gateway.url, HOST).await?;
@@ -197,7 +198,8 @@ impl LoadedDeployment<'_> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-upgrade`"]
 async fn upgrade_and_rollback_lose_no_write_and_fail_no_request() {
-    let (old, new) = (earlier_binary(), binary());
+    let old = earlier_binary();
+    let new = binary();
     let mut options = with_envoy();
     options.binary.clone_from(&old);
     let mut local = LocalDeployment::start(options).await.unwrap();
@@ -230,7 +232,8 @@ async fn upgrade_and_rollback_lose_no_write_and_fail_no_request() {
         () = deployment.write() => {}
         () = deployment.request() => {}
     }
-    let (writes, requests) = (deployment.writes, deployment.requests);
+    let writes = deployment.writes;
+    let requests = deployment.requests;
     println!("{writes:?} writes and {requests:?} requests, none lost or failed");
     for node in local.globals() {
         let data = layout.data_dir(node.name());

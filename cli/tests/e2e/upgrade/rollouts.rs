@@ -23,7 +23,8 @@ async fn wait_for_version(local: &LocalDeployment, zone: &str, version: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-rollout-upgrade`"]
 async fn rollout_needs_finalized_upgrade_and_reaches_earlier_zone_at_completion() {
-    let (old, new) = (earlier_binary(), binary());
+    let old = earlier_binary();
+    let new = binary();
     let mut options = with_envoy();
     options.binary.clone_from(&old);
     let mut local = LocalDeployment::start(options).await.unwrap();

@@ -84,7 +84,8 @@ impl TrafficWatch<'_> {
             ..TrafficQuery::default()
         };
         let mut progress = Progress::new(order.terminal);
-        let (mut earlier_rate, mut is_closing) = (None, false);
+        let mut earlier_rate = None;
+        let mut is_closing = false;
         let (traffic, has_fallen) = loop {
             if !is_closing && self.time_until_closing().is_zero() {
                 is_closing = true;
