@@ -45,7 +45,8 @@ fn main() -> Fallible<()> {
     let deployment = runtime.block_on(LocalDeployment::start(options))?;
 
     let layout = deployment.layout();
-    let (address, other_address) = (layout.zone_address(0), layout.zone_address(1));
+    let address = layout.zone_address(0);
+    let other_address = layout.zone_address(1);
     let document = gateway_dataplane("uncounted", other_address);
     let uncounted = runtime.block_on(deployment.stopped_proxy("east", "uncounted", &document))?;
     uncounted.set_variable("TORII_DP_TRAFFIC_COUNTERS", Some("false"));
@@ -62,7 +63,8 @@ fn main() -> Fallible<()> {
     let times = times.collect::<Fallible<Vec<_>>>()?;
 
     // The ratio means something only if exactly one of the gateways has counted.
-    let (client, sent) = (deployment.client()?, (rounds * REQUESTS_PER_ROUND) as u64);
+    let client = deployment.client()?;
+    let sent = (rounds * REQUESTS_PER_ROUND) as u64;
     runtime.block_on(wait_until("one gateway has counted", TIMEOUT, || async {
         let report = client.traffic(&TrafficQuery::default()).await;
         let rows = report.map_err(|error| error.to_string())?.rows;

@@ -81,7 +81,8 @@ async fn measure(zone: &SidecarZone, missing: Range<usize>, changes: usize) -> B
         resident_mib(zone.pid)?,
         idle * 1000.0,
     );
-    let (before, started) = (cpu_seconds(zone.pid)?, Instant::now());
+    let before = cpu_seconds(zone.pid)?;
+    let started = Instant::now();
     for number in existing..existing + changes {
         zone.write(pods::service(number).into()).await?;
         sidecars.wait_for(number).await?;

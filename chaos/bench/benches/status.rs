@@ -27,7 +27,8 @@ fn main() -> BenchResult<()> {
     }
     torii_auth::tls::install_provider();
     let runtime = tokio::runtime::Runtime::new()?;
-    let (mut results, mut worst) = (Results::default(), 0.0_f64);
+    let mut results = Results::default();
+    let mut worst = 0.0_f64;
     for api in RouteApi::ALL {
         worst = worst.max(runtime.block_on(measure(&mut results, api))?);
     }

@@ -100,12 +100,10 @@ pub async fn open_streams(
         let channel = connect(target).await?;
         for name in names {
             let permit = Arc::clone(&open_permits).acquire_owned().await?;
-            let (target, name, observer, channel) = (
-                target.clone(),
-                name.clone(),
-                Arc::clone(observer),
-                channel.clone(),
-            );
+            let target = target.clone();
+            let name = name.clone();
+            let observer = Arc::clone(observer);
+            let channel = channel.clone();
             streams.spawn(async move {
                 let result = run_stream(&target, &name, &*observer, channel, permit).await;
                 observer.on_closed();

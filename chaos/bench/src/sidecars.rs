@@ -55,7 +55,8 @@ struct Sidecar {
 impl Sidecars {
     /// Opens one connection for each Dataplane.
     pub async fn connect(deployment: &LocalDeployment, names: &[String]) -> BenchResult<Self> {
-        let (shared, mut all) = (Arc::default(), Vec::new());
+        let shared = Arc::default();
+        let mut all = Vec::new();
         let global = deployment.client()?;
         for name in names {
             let claims = DataplaneTokenRequest {

@@ -125,9 +125,11 @@ impl ConnectedMesh {
         selected: usize,
         service: usize,
     ) -> BenchResult<f64> {
-        let (zone, sidecars) = (&self.zone, &self.sidecars);
+        let zone = &self.zone;
+        let sidecars = &self.sidecars;
         let expected = sidecars.route_updates(service) + selected;
-        let (before, started) = (cpu_seconds(zone.pid)?, Instant::now());
+        let before = cpu_seconds(zone.pid)?;
+        let started = Instant::now();
         zone.deployment.apply(&policy.to_string()).await?;
         wait_until("the sidecars have the policy", TIMEOUT, || async {
             let updates = sidecars.route_updates(service);

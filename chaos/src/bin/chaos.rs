@@ -66,7 +66,8 @@ fn cpu_time() -> Option<Duration> {
     // The process name is in parentheses and may contain spaces.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut times = fields.split_whitespace().skip(11).map(str::parse::<u64>);
-    let (user, system) = (times.next()?.ok()?, times.next()?.ok()?);
+    let user = times.next()?.ok()?;
+    let system = times.next()?.ok()?;
     Some(Duration::from_millis((user + system) * 10))
 }
 

@@ -137,7 +137,8 @@ impl SimCluster {
                 state.member = Some(node.member.clone());
                 state.join = !voters.contains(&node.member.id);
             }
-            let (shared, machine) = (shared.clone(), node.machine.clone());
+            let shared = shared.clone();
+            let machine = node.machine.clone();
             let handle = node.handle.clone();
             sim.host(node.member.name.clone(), move || {
                 run_process(shared.clone(), machine.clone(), handle.clone())

@@ -315,7 +315,8 @@ impl Nemesis {
             }
             Fault::Hold => {
                 let (first, other) = self.random_pair(cluster);
-                let (a, b) = (node_name(cluster, first), node_name(cluster, other));
+                let a = node_name(cluster, first);
+                let b = node_name(cluster, other);
                 cluster.log(format_args!("holding messages between {a} and {b}"));
                 cluster.sim().hold(a.as_str(), b.as_str());
                 self.schedule(cluster, 50..1200, Recovery::Release(first, other));
@@ -368,10 +369,8 @@ impl Nemesis {
             Fault::SlowDisk => {
                 let node_index = self.random_node(cluster);
                 let latency = Duration::from_millis(self.rng.random_range(5..300));
-                let (name, node) = (
-                    node_name(cluster, node_index),
-                    cluster.nodes.get(node_index),
-                );
+                let name = node_name(cluster, node_index);
+                let node = cluster.nodes.get(node_index);
                 node.inspect(|node| node.machine.set_sync_latency(latency));
                 cluster.log(format_args!("disk latency of {name} is up to {latency:?}"));
                 self.schedule(cluster, 200..3000, Recovery::FastDisk(node_index));
@@ -440,14 +439,16 @@ impl Nemesis {
     }
 
     fn partition_one_way(&mut self, cluster: &mut SimCluster, from: usize, to: usize) {
-        let (a, b) = (node_name(cluster, from), node_name(cluster, to));
+        let a = node_name(cluster, from);
+        let b = node_name(cluster, to);
         cluster.log(format_args!("one-way partition from {a} to {b}"));
         cluster.sim().partition_oneway(a.as_str(), b.as_str());
         self.schedule(cluster, 100..2500, Recovery::Repair(from, to));
     }
 
     fn partition(&mut self, cluster: &mut SimCluster, first: usize, second: usize) {
-        let (a, b) = (node_name(cluster, first), node_name(cluster, second));
+        let a = node_name(cluster, first);
+        let b = node_name(cluster, second);
         cluster.log(format_args!("partition between {a} and {b}"));
         cluster.sim().partition(a.as_str(), b.as_str());
         self.schedule(cluster, 100..2500, Recovery::Repair(first, second));
@@ -463,11 +464,13 @@ fn node_name(cluster: &SimCluster, node_index: usize) -> String {
 fn recover(cluster: &mut SimCluster, recovery: &Recovery) {
     match *recovery {
         Recovery::Repair(first, second) => {
-            let (a, b) = (node_name(cluster, first), node_name(cluster, second));
+            let a = node_name(cluster, first);
+            let b = node_name(cluster, second);
             cluster.sim().repair(a.as_str(), b.as_str());
         }
         Recovery::Release(first, second) => {
-            let (a, b) = (node_name(cluster, first), node_name(cluster, second));
+            let a = node_name(cluster, first);
+            let b = node_name(cluster, second);
             cluster.sim().release(a.as_str(), b.as_str());
         }
         Recovery::Delay => cluster

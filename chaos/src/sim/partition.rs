@@ -108,7 +108,8 @@ pub fn max_write_gap(seed: u64, kind: PartitionKind) -> Result<Duration, String>
 pub fn max_write_gap_after_restart(seed: u64) -> Result<Duration, String> {
     let mut cluster = SimCluster::start(seed, 3, 0, 2, Trace::new(false));
     let leader = wait_for_leader(&mut cluster)?;
-    let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
+    let first = (leader + 1) % 3;
+    let second = (leader + 2) % 3;
     cluster.crash(second);
     let restart_at = cluster.elapsed() + PARTITION_DURATION;
     WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, restart_at)?;
@@ -172,7 +173,8 @@ pub fn run_deployment(seed: u64, deployment: Deployment) -> Result<(u64, u64), S
     };
     let mut cluster = SimCluster::start_with(seed, 3, 0, 2, Trace::new(false), options);
     let name = |node_index: usize| format!("n{}", node_index % 3 + 1);
-    let (faults, round_trip) = (cluster.packet_faults.clone(), Duration::from_millis(300));
+    let faults = cluster.packet_faults.clone();
+    let round_trip = Duration::from_millis(300);
     if deployment == Deployment::ThreeRegions {
         faults.set_delays((0..3).map(|node| (name(node), round_trip / 2)));
         let jitter = Duration::from_millis(50);
@@ -207,7 +209,8 @@ pub fn run_deployment(seed: u64, deployment: Deployment) -> Result<(u64, u64), S
             .map(|(_, node)| node.handle.acknowledged_writes())
             .collect()
     };
-    let (term, before) = (highest_term(&cluster), writes(&cluster));
+    let term = highest_term(&cluster);
+    let before = writes(&cluster);
     let end = cluster.elapsed() + Duration::from_secs(60);
     WriteGaps::new(&cluster, Vec::new()).run_until(&mut cluster, end)?;
     let written = writes(&cluster).into_iter().zip(before);

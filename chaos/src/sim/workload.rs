@@ -129,7 +129,8 @@ impl SimClient {
     }
 
     async fn put(&mut self, store: &Store) {
-        let (key, value) = (self.random_key(), self.next_value());
+        let key = self.random_key();
+        let value = self.next_value();
         let change = put(&key, &value, KeyPrecondition::Any);
         self.write(store, vec![change], vec![(key, ClientOp::Put(value))])
             .await;
@@ -147,7 +148,8 @@ impl SimClient {
     }
 
     async fn swap(&mut self, store: &Store) {
-        let (key, value) = (self.random_key(), self.next_value());
+        let key = self.random_key();
+        let value = self.next_value();
         let (expected, modified) = self.cache.get(&key).cloned().unwrap_or_default();
         let expect = match expected {
             Some(_) => KeyPrecondition::Modified(modified),
@@ -163,10 +165,12 @@ impl SimClient {
     }
 
     async fn batch(&mut self, store: &Store) {
-        let (mut changes, mut actions) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut actions = Vec::new();
         for number in 0..KEY_COUNT {
             if self.rng.random_bool(0.5) {
-                let (key, value) = (format!("k{number}"), self.next_value());
+                let key = format!("k{number}");
+                let value = self.next_value();
                 changes.push(put(&key, &value, KeyPrecondition::Any));
                 actions.push((key, ClientOp::Put(value)));
             }

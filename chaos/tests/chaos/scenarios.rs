@@ -152,7 +152,8 @@ fn same_seed_produces_identical_trace() {
         full_trace: true,
         ..RunPlan::new(7)
     };
-    let (first, second) = (run(&plan), run(&plan));
+    let first = run(&plan);
+    let second = run(&plan);
     let difference = first
         .trace_text
         .lines()

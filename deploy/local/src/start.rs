@@ -117,10 +117,8 @@ async fn init_cluster(deployment: &LocalDeployment) -> Result<(), LocalError> {
         out,
     ];
     for index in 0..deployment.globals.len() {
-        let (name, address) = (
-            deployment.layout.node_name(index),
-            deployment.layout.node_address(index),
-        );
+        let name = deployment.layout.node_name(index);
+        let address = deployment.layout.node_address(index);
         arguments.extend(["--node".to_owned(), format!("{name}={address}")]);
     }
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -315,7 +313,8 @@ impl ProcessBuilder<'_> {
     }
 
     fn server(&self, name: &str, arguments: Vec<String>) -> Server {
-        let (log, context) = (self.layout.log(name), self.layout.global_context());
+        let log = self.layout.log(name);
+        let context = self.layout.global_context();
         Server::new(
             name,
             self.launcher.clone(),

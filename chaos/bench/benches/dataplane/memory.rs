@@ -71,7 +71,8 @@ fn measure(
             async { tokio::try_join!(current.restart_gateway(), older.restart_gateway()) };
         run.runtime.block_on(restart)?;
         std::thread::sleep(SETTLE_TIME);
-        let (current, older) = (process(&current)?, process(&older)?);
+        let current = process(&current)?;
+        let older = process(&older)?;
         Ok([
             anonymous_mib(current)?,
             anonymous_mib(older)?,

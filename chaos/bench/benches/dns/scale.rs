@@ -150,7 +150,8 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
             names - reached
         };
         let services = (0..CHANGES).map(|change| first + change % service_count);
-        let (before, started) = (cpu_seconds(zone_pid)?, Instant::now());
+        let before = cpu_seconds(zone_pid)?;
+        let started = Instant::now();
         add_instances(&deployment, &counters, services, notified).await?;
         let cpu = cpu_seconds(zone_pid)? - before - idle * started.elapsed().as_secs_f64();
         results.add(key, cpu * 1000.0 / CHANGES as f64);

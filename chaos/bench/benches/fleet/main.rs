@@ -258,7 +258,9 @@ async fn measure_current(
     }
     samples.add("quiet_change_ms", median(quiet));
 
-    let (peak_mib, cpu, started) = (global.peak_mib()?, global.cpu()?, Instant::now());
+    let peak_mib = global.peak_mib()?;
+    let cpu = global.cpu()?;
+    let started = Instant::now();
     let further = connect(&fleet.simulated[small.zones.len()..], storm);
     let mut latencies = Vec::new();
     while !further.iter().all(SimulatedZone::is_synced) && started.elapsed() < TIMEOUT {

@@ -385,7 +385,8 @@ impl Site {
     /// Waits until the zone and its proxies have confirmed the latest revision. It reads the status as
     /// plain JSON, because the problems of the older binary have another form.
     async fn wait_for_status(&self) -> Fallible<()> {
-        let (layout, client) = (self.local.layout(), self.local.client()?);
+        let layout = self.local.layout();
+        let client = self.local.client()?;
         let url = format!("https://{}:5682", layout.node_address(0)).parse()?;
         let ca = std::fs::read_to_string(layout.global_ca())?;
         let node = HttpTransport::new(&url, &ca, &ConnectVia::Direct)?;

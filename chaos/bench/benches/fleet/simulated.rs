@@ -262,7 +262,9 @@ async fn download(
     });
     let subscriptions: Vec<_> = subscriptions.collect();
     stream.outgoing.send(subscriptions.concat().into())?;
-    let (mut received, mut acks, mut sequence) = (Confirmed::default(), Vec::new(), 0);
+    let mut received = Confirmed::default();
+    let mut acks = Vec::new();
+    let mut sequence = 0;
     loop {
         let response: Response = stream.receive().await?;
         received.bytes += response.encoded_len();

@@ -222,7 +222,8 @@ pub(crate) fn run_baseline(
     let mut row = Row::default();
     for index in 0..count {
         std::thread::sleep(delay(index));
-        let (old, new) = (index % 2, (index + 1) % 2);
+        let old = index % 2;
+        let new = (index + 1) % 2;
         probe.expect(states[old].response(), states[new].response());
         let started = Instant::now();
         baseline.push(Arc::clone(&prepared[new]));

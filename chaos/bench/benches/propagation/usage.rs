@@ -25,7 +25,8 @@ pub(crate) fn measure_idle(
     let before = |ids: &[u32]| -> Result<Vec<f64>, Box<dyn Error>> {
         ids.iter().map(|id| cpu_seconds(*id)).collect()
     };
-    let (global_before, zone_before) = (before(&globals)?, before(&zones)?);
+    let global_before = before(&globals)?;
+    let zone_before = before(&zones)?;
     std::thread::sleep(period);
     let percent = |ids: &[u32], before: &[f64]| -> Result<f64, Box<dyn Error>> {
         let mut worst: f64 = 0.0;

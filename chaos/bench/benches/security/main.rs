@@ -63,7 +63,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let attackers = Attackers::start(&runtime, &deployment);
     let under_attack = measure(&runtime, &deployment, 2 * changes, changes)?;
     let after = usage(&runtime, &deployment)?;
-    let (quiet_growth, attack_growth) = (growth(&start, &before), growth(&before, &after));
+    let quiet_growth = growth(&start, &before);
+    let attack_growth = growth(&before, &after);
     let net_growth = attack_growth.iter().zip(&quiet_growth);
     let net_growth = net_growth.map(|(all, quiet_growth)| all - quiet_growth.max(0.0));
 
@@ -84,10 +85,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         (["quiet_p50_ms", "hostile_p50_ms", "ratio_p50"], 0.5),
         (["quiet_p99_ms", "hostile_p99_ms", "ratio_p99"], 0.99),
     ] {
-        let (quiet, under_attack) = (
-            quantile(&quiet, fraction),
-            quantile(&under_attack, fraction),
-        );
+        let quiet = quantile(&quiet, fraction);
+        let under_attack = quantile(&under_attack, fraction);
         results.extend(
             names
                 .into_iter()
@@ -209,7 +208,8 @@ struct Attackers {
 impl Attackers {
     /// Starts the clients. Returns once all connections are open or the servers accept no more.
     fn start(runtime: &Runtime, deployment: &LocalDeployment) -> Self {
-        let (open, rejected) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+        let open = Arc::<AtomicUsize>::default();
+        let rejected = Arc::<AtomicUsize>::default();
         let mut connections = IdleConnections::default();
         let targets = Targets::new(deployment);
         let mut open_count = 0;

@@ -79,8 +79,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         let torii_snapshots = [first?, second?];
         let [first, second] = &torii_snapshots;
         let kuma_snapshots = [kuma_form::convert(first)?, kuma_form::convert(second)?];
-        let (mut scoped_tables, mut listeners) =
-            (ScopedRouteTables::default(), ScopedListeners::default());
+        let mut scoped_tables = ScopedRouteTables::default();
+        let mut listeners = ScopedListeners::default();
         let torii_snapshots = torii_snapshots.map(|snapshot| {
             RouteTrees::default().convert(&scoped_tables.convert(&snapshot, &mut listeners))
         });
@@ -161,9 +161,11 @@ fn measure(
     let mut cpu = 0.0;
     for change in 0..changes {
         std::thread::sleep(CHANGE_INTERVAL);
-        let (old, new) = (change % 2, (change + 1) % 2);
+        let old = change % 2;
+        let new = (change + 1) % 2;
         probe.expect(response(old), response(new));
-        let (started, before) = (Instant::now(), proc_stats::cpu_seconds(envoy.child.id())?);
+        let started = Instant::now();
+        let before = proc_stats::cpu_seconds(envoy.child.id())?;
         baseline.push(snapshots[new].clone());
         let observed_at = probe
             .wait(CHANGE_TIMEOUT)

@@ -233,7 +233,9 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         scenario::parse_resource(&scenario::route(ROUTES / 2, SERVICES, "new"))?,
         scenario::parse_resource(&scenario::route(ROUTES / 2, SERVICES, "old"))?,
     ];
-    let (mut render_times, mut times, mut size) = (Vec::new(), Vec::new(), 0);
+    let mut render_times = Vec::new();
+    let mut times = Vec::new();
+    let mut size = 0;
     for round in 0..ROUNDS {
         let started = Instant::now();
         zone.apply_route(&variants[round % 2])?;

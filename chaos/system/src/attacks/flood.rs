@@ -40,7 +40,8 @@ impl<'a> ForgedTokenClient<'a> {
     /// Sends one call and ignores the response, which other tests check. Reconnects on the next
     /// call if the connection was closed.
     pub async fn call(&mut self) {
-        let (targets, port_index) = (self.targets, self.calls % self.connections.len());
+        let targets = self.targets;
+        let port_index = self.calls % self.connections.len();
         self.calls += 1;
         let port = [
             &targets.kds,

@@ -166,7 +166,8 @@ impl Rest {
                 Err(error) if error.is_connect() => return Reply::NotSent,
                 Err(_) => return Reply::NoResponse,
             };
-            let (status, headers) = (response.status(), response.headers().clone());
+            let status = response.status();
+            let headers = response.headers().clone();
             let Ok(body) = response.bytes().await else {
                 return Reply::NoResponse;
             };

@@ -82,7 +82,8 @@ async fn wait_until_equal(deployment: &LocalDeployment, kind: &str, count: usize
             let zone = deployment.torii_in(ZONE, &arguments, "").await;
             let [global, zone] =
                 [global, zone].map(|list| list.map(names).map_err(|error| error.to_string()));
-            let (global, zone) = (global?, zone?);
+            let global = global?;
+            let zone = zone?;
             let is_equal = global == zone && zone.len() == count;
             is_equal
                 .then_some(())

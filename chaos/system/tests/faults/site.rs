@@ -112,7 +112,8 @@ impl TwoZoneSite {
             let address = deployment.layout().zone_address(zone);
             for (service, port) in services(zone) {
                 let listener = TcpListener::bind((address, port)).await.unwrap();
-                let (message, echo) = (service.into(), false);
+                let message = service.into();
+                let echo = false;
                 backends.spawn(demo_app::serve(listener, Responder { message, echo }));
             }
             for role in ProxyRole::ALL {

@@ -203,7 +203,8 @@ impl Table {
         let permits = Arc::new(Semaphore::new(CONCURRENCY));
         let mut tasks = JoinSet::new();
         for index in 0..self.requests.len() {
-            let (table, permits) = (Arc::clone(self), Arc::clone(&permits));
+            let table = Arc::clone(self);
+            let permits = Arc::clone(&permits);
             tasks.spawn(async move {
                 let _permit = permits.acquire().await.unwrap();
                 table.check_request(&table.requests[index], served).await

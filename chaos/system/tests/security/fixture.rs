@@ -103,7 +103,8 @@ impl Fixture {
     /// Runs an attack and measures its impact. Returns once a change made during the attack has
     /// reached the gateway.
     pub(crate) async fn run_attack(&mut self, attack: &Attack, count: usize) -> Impact {
-        let (before, log_before) = (self.usage(true).await, self.log_bytes());
+        let before = self.usage(true).await;
+        let log_before = self.log_bytes();
         let mut held = (attack.run)(&self.targets, count).await;
         held.count_open();
         let operator_latency = self.measure_operator_latency().await;

@@ -58,7 +58,8 @@ async fn deployment_with_tight_limits_keeps_serving_under_attack() {
     for (attack, impact) in &mut impacts {
         let name = attack.name;
         if impact.growth_mib > attack.max_growth_mib || impact.peak_mib > MAX_MEMORY_MIB {
-            let (growth, peak) = (impact.growth_mib, impact.peak_mib);
+            let growth = impact.growth_mib;
+            let peak = impact.peak_mib;
             failures.push(format!(
                 "{name}: memory grew by {growth:.0} MiB, peak {peak:.0} MiB"
             ));

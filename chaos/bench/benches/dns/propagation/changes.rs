@@ -60,7 +60,8 @@ impl Fixture {
         let gateway = self.deployment.gateway("east")?.id().await;
         let gateway = TimedSpan::LastHop(gateway.ok_or("gateway is not running")?);
         let client = TimedSpan::LastHop(self.client.0.id());
-        let (envoys, mut envoy_cpu) = (self.envoy_pids().await?, 0.0);
+        let envoys = self.envoy_pids().await?;
+        let mut envoy_cpu = 0.0;
         let envoy_cpu_seconds = || {
             envoys
                 .iter()

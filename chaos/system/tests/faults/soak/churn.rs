@@ -89,7 +89,8 @@ impl Round<'_> {
 
     /// Returns routes and a policy for the permanent gateways, and a new HTTPS gateway.
     fn resources(&self) -> Vec<Value> {
-        let (mesh, name) = (&self.mesh, self.name("gateway"));
+        let mesh = &self.mesh;
+        let name = self.name("gateway");
         let hostname = format!("{name}.example.com");
         let issued = rcgen::generate_simple_self_signed([hostname.clone()]).unwrap();
         let pem = issued.cert.pem() + &issued.signing_key.serialize_pem();
@@ -146,7 +147,8 @@ impl Round<'_> {
 
     /// Connects a gateway and a sidecar. One stops gracefully. The other is lost and then deleted.
     async fn connect_simulated_proxies(&self) {
-        let (gateway, sidecar) = (self.name("gateway"), self.name("sidecar"));
+        let gateway = self.name("gateway");
+        let sidecar = self.name("sidecar");
         let tags = json!({"kuma.io/service": gateway});
         let networking = json!({"gateway": {"type": "BUILTIN", "tags": tags}});
         let dataplane = self.dataplane(&gateway, networking);
@@ -187,7 +189,8 @@ impl Round<'_> {
 
     /// Runs an agent with a real Envoy until it has acknowledged its configuration.
     async fn run_envoy(&self) {
-        let (name, deployment) = (self.name("envoy"), &self.site.deployment);
+        let name = self.name("envoy");
+        let deployment = &self.site.deployment;
         let document = self.sidecar(&name).0.to_string();
         let agent = deployment.stopped_proxy(ZONES[self.zone], &name, &document);
         let agent = agent.await.unwrap();
@@ -231,10 +234,8 @@ impl Round<'_> {
 
     /// Makes the zone and one of its agents reconnect.
     async fn reconnect(&self) {
-        let (zone, role) = (
-            self.zone,
-            ProxyRole::ALL[self.number % ProxyRole::ALL.len()],
-        );
+        let zone = self.zone;
+        let role = ProxyRole::ALL[self.number % ProxyRole::ALL.len()];
         self.site.links.set(ConnectionFault::Reset, |link| {
             link == Link::AgentToZone { zone, role }
                 || matches!(link, Link::ZoneToGlobal { zone: from, .. } if from == zone)

@@ -39,7 +39,8 @@ impl Network {
         ip(&format!("link set {interface} up"))?;
         ip(&format!("-n {bridge} link set out up master hub"))?;
         for node in 0..nodes {
-            let (namespace, address) = (network.namespace(node), network.node_address(node));
+            let namespace = network.namespace(node);
+            let address = network.node_address(node);
             ip(&format!("netns add {namespace}"))?;
             ip(&format!(
                 "-n {bridge} link add n{node} up master hub type veth peer name eth0 netns {namespace}"

@@ -88,7 +88,8 @@ impl Fixture {
     async fn start() -> Self {
         let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE])).await;
         let deployment = deployment.unwrap();
-        let (ports, layout) = (Ports::new(&deployment), deployment.layout());
+        let ports = Ports::new(&deployment);
+        let layout = deployment.layout();
         let server = |port, name: &str| Server {
             port: ports.port(port).with_source(SOURCE),
             file: layout.data_dir(name).join("audit.log"),

@@ -114,10 +114,8 @@ impl ApiClient {
             .copied()
             .chain(csrf.map(|(_, token)| ("csrf", &**token)));
         let fields = fields.map(|(name, value)| format!("{name}={}", encode_segment(value)));
-        let (form, body) = (
-            "application/x-www-form-urlencoded",
-            fields.collect::<Vec<_>>().join("&"),
-        );
+        let form = "application/x-www-form-urlencoded";
+        let body = fields.collect::<Vec<_>>().join("&");
         read(self.open(&Method::POST, path, form, &body).await).await
     }
 }

@@ -724,10 +724,8 @@ pub(crate) fn kind_routes() -> Vec<(Method, String, Action)> {
     let mut routes = Vec::new();
     let served = KINDS.iter().map(|kind| &kind.descriptor);
     for kind in served.filter(|kind| kind.access != Access::Internal) {
-        let (read, write) = (
-            Action::ReadResource(kind.access),
-            Action::WriteResource(kind.access),
-        );
+        let read = Action::ReadResource(kind.access);
+        let write = Action::WriteResource(kind.access);
         for path in std::iter::once(&kind.plural).chain(kind.aliases) {
             let collection = format!("/{path}");
             let item = match kind.scope {

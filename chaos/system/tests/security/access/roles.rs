@@ -151,7 +151,8 @@ impl User {
     /// Returns what is wrong with the response to a case.
     async fn check(&self, case: &Case) -> Vec<String> {
         let reply = self.send(case).await;
-        let (role, status) = (self.role, reply.status);
+        let role = self.role;
+        let status = reply.status;
         let mut failures = Vec::new();
         let location = reply.headers.get("location");
         let needs_login = location.is_some_and(|to| to.as_bytes().starts_with(b"/gui/login"));
@@ -212,7 +213,9 @@ async fn each_role_gets_only_its_operations_and_nothing_of_other_team() {
 
     let rules = read_file("tests/security/access/roles/rules.txt");
     let rules = Rules::parse(&rules.replace("ROLLOUT", &start_rollout(&admins).await));
-    let (mut failures, mut all_operations, mut cases) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let mut failures = Vec::new();
+    let mut all_operations = BTreeSet::new();
+    let mut cases = Vec::new();
     for ((server, _), admin) in servers.iter().zip(&admins) {
         let mut operations = api_operations(admin).await;
         assert!(operations.len() > 300, "{operations:?}");

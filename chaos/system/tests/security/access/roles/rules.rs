@@ -57,7 +57,8 @@ pub(super) struct Rules(Vec<Rule>);
 
 impl Rules {
     pub(super) fn parse(text: &str) -> Self {
-        let (mut rules, mut roles) = (Vec::new(), BTreeSet::new());
+        let mut rules = Vec::new();
+        let mut roles = BTreeSet::new();
         for line in text
             .lines()
             .filter(|line| !line.is_empty() && !line.starts_with('#'))
@@ -79,7 +80,8 @@ impl Rules {
             let (flag, request) = line.split_at(2);
             let mut words = request.split(' ').peekable();
             let server = words.next_if(|word| matches!(*word, "global" | "zone"));
-            let (method, path) = (words.next().unwrap(), words.next().unwrap());
+            let method = words.next().unwrap();
+            let path = words.next().unwrap();
             let template = fill(path.split('?').next().unwrap(), |name, _| {
                 format!("{{{name}}}")
             });
@@ -121,7 +123,8 @@ impl Rules {
                 && (rule.operation == operation || Some(&rule.operation) == by_class.as_ref())
         });
         let cases = rules.map(|Rule { case, .. }| {
-            let (mut path, mut body) = (case.path.clone(), case.body.clone());
+            let mut path = case.path.clone();
+            let mut body = case.body.clone();
             if let Some((kind, _)) = of_kind.filter(|_| path.starts_with('<')) {
                 template.clone_into(&mut path);
                 // A document must parse before it can be denied.
