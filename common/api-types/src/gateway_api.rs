@@ -159,14 +159,14 @@ impl StatusEvent {
     /// Returns the event for a reader that has `sent`, or nothing yet.
     pub fn between(sent: Option<&StatusMap>, current: &StatusMap) -> Self {
         let empty = StatusMap::new();
-        let changes = changed_entries(sent.unwrap_or(&empty), current);
-        let changes = changes.map(|(id, status)| StatusChange {
-            kind: id.kind.to_string(),
-            namespace: id.name.namespace.to_string(),
-            name: id.name.name.to_string(),
-            global: id.global,
-            status: status.map(|status| ObjectStatus::clone(status)),
-        });
+        let changes =
+            changed_entries(sent.unwrap_or(&empty), current).map(|(id, status)| StatusChange {
+                kind: id.kind.to_string(),
+                namespace: id.name.namespace.to_string(),
+                name: id.name.name.to_string(),
+                global: id.global,
+                status: status.map(|status| ObjectStatus::clone(status)),
+            });
         Self {
             full: sent.is_none(),
             changes: changes.collect(),

@@ -55,8 +55,9 @@ impl ExtraEndpointStats {
             (CONNECT_FAILURES_METRIC, self.connect_failures),
             (FAILED_HEALTH_CHECK_METRIC, self.failed_health_check.into()),
             (PASSED_HEALTH_CHECK_METRIC, self.passed_health_check.into()),
-        ];
-        let counts = counts.into_iter().filter(|(_, count)| *count > 0);
+        ]
+        .into_iter()
+        .filter(|(_, count)| *count > 0);
         let metrics = counts.map(|(name, count)| EndpointLoadMetricStats {
             metric_name: name.to_owned(),
             num_requests_finished_with_metric: count,

@@ -274,10 +274,11 @@ impl ReportedZone {
     /// Sets `rollouts`, and the `rollout` of each canary.
     #[must_use]
     pub fn with_rollouts(mut self, rollouts: Option<Vec<RolloutZoneStatus>>) -> Self {
-        let canaries = rollouts.iter().flatten();
-        let canaries =
-            canaries.flat_map(|report| report.canaries.iter().map(|id| (id, &report.rollout)));
-        let canaries: BTreeMap<_, _> = canaries.collect();
+        let canaries: BTreeMap<_, _> = rollouts
+            .iter()
+            .flatten()
+            .flat_map(|report| report.canaries.iter().map(|id| (id, &report.rollout)))
+            .collect();
         for proxy in &mut self.proxies {
             proxy.rollout = canaries.get(&proxy.id).map(ToString::to_string);
         }

@@ -180,8 +180,10 @@ impl OutcomeCounts {
     pub fn requests(&self) -> u64 {
         let responses = [self.success, self.redirect, self.client_error];
         let local_replies = [self.no_route, self.denied, self.rate_limited, self.rejected];
-        let all = responses.into_iter().chain(local_replies);
-        let all = all.chain([self.errors(), self.canceled]);
+        let all = responses
+            .into_iter()
+            .chain(local_replies)
+            .chain([self.errors(), self.canceled]);
         all.fold(0, u64::saturating_add)
     }
 

@@ -219,11 +219,12 @@ impl StatusEvaluator {
         } = self.source.observe();
         let before = state.view.replace(view.clone());
         let tracker = &mut state.tracker;
-        let changed = before.and_then(|before| view.changed_since(&before));
-        let changed: BTreeSet<&ResourceKey> = changed.unwrap_or_else(|| {
-            *tracker = StatusTracker::default();
-            view.iter().map(|resource| &resource.key).collect()
-        });
+        let changed: BTreeSet<&ResourceKey> = before
+            .and_then(|before| view.changed_since(&before))
+            .unwrap_or_else(|| {
+                *tracker = StatusTracker::default();
+                view.iter().map(|resource| &resource.key).collect()
+            });
         for key in changed
             .into_iter()
             .filter(|key| has_status(key.kind.as_str()))

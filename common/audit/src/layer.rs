@@ -129,8 +129,9 @@ fn submit(log: &AuditLog, event: AuditEvent) {
 
 /// Returns the fields of an event that come from the request.
 fn describe_request(request: &Request, via: Via) -> AuditEvent {
-    let query = Query::<Vec<(String, String)>>::try_from_uri(request.uri());
-    let query = query.map(|query| query.0).unwrap_or_default();
+    let query = Query::<Vec<(String, String)>>::try_from_uri(request.uri())
+        .map(|query| query.0)
+        .unwrap_or_default();
     let recorded = RECORDED_PARAMETERS.into_iter().filter_map(|name| {
         let (_, value) = query.iter().find(|(key, _)| key == name)?;
         Some((name, value.clone()))
@@ -147,8 +148,10 @@ fn describe_request(request: &Request, via: Via) -> AuditEvent {
 }
 
 fn with_notes(event: AuditEvent, notes: Notes) -> AuditEvent {
-    let secrets = notes.secrets.iter();
-    let secrets = secrets.map(|key| AuditedResource::new(key, None));
+    let secrets = notes
+        .secrets
+        .iter()
+        .map(|key| AuditedResource::new(key, None));
     AuditEvent {
         caller: notes.caller,
         reason: notes.reason,

@@ -187,8 +187,9 @@ impl KeyRing {
         serial: u64,
     ) -> impl Iterator<Item = &PublicKey> {
         let keys = self.families.get(family).into_iter();
-        let replaced = keys.flat_map(|keys| &keys.replaced_keys);
-        let replaced = replaced.filter(move |key| key.serial == serial);
+        let replaced = keys
+            .flat_map(|keys| &keys.replaced_keys)
+            .filter(move |key| key.serial == serial);
         self.public_key(family, serial)
             .into_iter()
             .chain(replaced.map(|key| &key.public))
@@ -240,11 +241,12 @@ impl FamilyKeys {
         let to_message = |error: KeyError| error.to_string();
         // A mesh's name may contain the suffix too.
         let is_replaced = |serial: &u64| {
-            let names = [
+            let mut names = [
                 Some(family.signing_key(*serial)),
                 family.public_key(*serial),
-            ];
-            let mut names = names.into_iter().flatten();
+            ]
+            .into_iter()
+            .flatten();
             names.any(|key| resource.key.name.starts_with(&(key.name + REPLACED_SUFFIX)))
         };
         match role {

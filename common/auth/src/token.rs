@@ -355,12 +355,14 @@ pub(crate) fn verify_with_credential<C: Claims>(
     }
     let original = ring.original_of(token, family);
     let signed = original.as_deref().unwrap_or(token);
-    let key = signed.rsplit_once('.').and_then(|(message, signature)| {
-        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        let mut keys = ring.verification_keys(family, serial);
-        keys.find(|key| key.verifies(header.alg, message.as_bytes(), &signature))
-    });
-    let key = key.ok_or_else(|| or_wrong_kind(TokenError::BadSignature { kind }))?;
+    let key = signed
+        .rsplit_once('.')
+        .and_then(|(message, signature)| {
+            let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+            let mut keys = ring.verification_keys(family, serial);
+            keys.find(|key| key.verifies(header.alg, message.as_bytes(), &signature))
+        })
+        .ok_or_else(|| or_wrong_kind(TokenError::BadSignature { kind }))?;
     let mut claims =
         decode_claims(signed).ok_or_else(|| malformed("claims are not a JSON object"))?;
     if original.is_some()

@@ -91,8 +91,9 @@ impl Validity {
 /// Returns the subject of the intermediate CA that ends the validity of a chain in PEM data, or
 /// `None` if no intermediate CA expires before the leaf certificate.
 pub fn limiting_intermediate(bytes: &[u8]) -> Option<String> {
-    let parsed = pem_blocks(bytes).filter_map(|block| Some((parse_block(block)?, block)));
-    let parsed: Vec<_> = parsed.collect();
+    let parsed: Vec<_> = pem_blocks(bytes)
+        .filter_map(|block| Some((parse_block(block)?, block)))
+        .collect();
     let first_to_expire = |position| {
         let matching = parsed.iter().filter(|((role, _), _)| *role == position);
         matching

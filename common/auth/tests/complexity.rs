@@ -184,8 +184,9 @@ const CERTIFICATES: &[Shape<String>] = &[
     }),
     ("names", |length| {
         certificate(|params| {
-            let names = (0..length / 12).map(|number| format!("n{number}.a"));
-            let names = names.map(|name| SanType::DnsName(Ia5String::try_from(name).unwrap()));
+            let names = (0..length / 12)
+                .map(|number| format!("n{number}.a"))
+                .map(|name| SanType::DnsName(Ia5String::try_from(name).unwrap()));
             params.subject_alt_names = names.collect();
         })
     }),

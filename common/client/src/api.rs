@@ -254,8 +254,8 @@ impl RestClient {
         );
         let mut request = HttpRequest::new(Method::PUT, path).json(resource)?;
         if let Some(etag) = etag {
-            let etag = HeaderValue::try_from(etag);
-            let etag = etag.map_err(|error| ClientError::Request(error.to_string()))?;
+            let etag = HeaderValue::try_from(etag)
+                .map_err(|error| ClientError::Request(error.to_string()))?;
             request.headers.insert(IF_MATCH, etag);
         }
         let response = self.request(&request).await?;

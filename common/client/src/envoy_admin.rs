@@ -27,8 +27,9 @@ impl RestClient {
         };
         let query = parameters
             .iter()
-            .map(|(key, value)| format!("{key}={}", encode_segment(value)));
-        let query = query.collect::<Vec<_>>().join("&");
+            .map(|(key, value)| format!("{key}={}", encode_segment(value)))
+            .collect::<Vec<_>>()
+            .join("&");
         let path = format!("{collection}/{}/{page}?{query}", encode_segment(name));
         let response = self.request(&HttpRequest::get(path)).await?;
         Ok(String::from_utf8_lossy(&response.http.body).into_owned())

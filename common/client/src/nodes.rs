@@ -42,11 +42,11 @@ impl NodeSet {
         if target.addresses.is_empty() {
             return Err(ClientError::Request("no address is configured".to_owned()));
         }
-        let transports = target
+        let transports: Vec<_> = target
             .addresses
             .iter()
-            .map(|url| HttpTransport::new(url, &target.ca, via));
-        let transports: Vec<_> = transports.collect::<Result<_, _>>()?;
+            .map(|url| HttpTransport::new(url, &target.ca, via))
+            .collect::<Result<_, _>>()?;
         let mut key = blake3::Hasher::new();
         key.update(target.ca.as_bytes());
         for transport in &transports {
@@ -115,8 +115,10 @@ impl NodeSet {
         if self.transports.len() == 1 {
             return Ok(());
         }
-        let checked = self.race_health_checks(node, grace).await;
-        let checked = checked.and_then(|checked| checked.map_err(|error| error.to_string()));
+        let checked = self
+            .race_health_checks(node, grace)
+            .await
+            .and_then(|checked| checked.map_err(|error| error.to_string()));
         checked.map_err(TransportError::NotSent)
     }
 

@@ -126,8 +126,7 @@ impl InvalidParameter {
 impl fmt::Display for InvalidParameter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let reason = adapt_message(&self.reason);
-        let parts = [&self.location, &self.field, &reason];
-        let parts: Vec<&str> = parts
+        let parts: Vec<&str> = [&self.location, &self.field, &reason]
             .into_iter()
             .filter(|part| !part.is_empty())
             .map(String::as_str)

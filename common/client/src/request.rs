@@ -67,8 +67,8 @@ impl HttpRequest {
 
     /// Sets a JSON body.
     pub(super) fn json(self, body: &impl Serialize) -> Result<Self, ClientError> {
-        let body = serde_json::to_vec(body);
-        let body = body.map_err(|error| ClientError::Request(error.to_string()))?;
+        let body =
+            serde_json::to_vec(body).map_err(|error| ClientError::Request(error.to_string()))?;
         Ok(Self {
             body: body.into(),
             ..self

@@ -68,8 +68,9 @@ impl RestResponse {
 
     /// Returns the store revision that the response reflects.
     pub(super) fn revision(&self) -> Result<u64, ClientError> {
-        let revision = self.header("x-torii-revision");
-        let revision = revision.and_then(|revision| revision.parse().ok());
+        let revision = self
+            .header("x-torii-revision")
+            .and_then(|revision| revision.parse().ok());
         revision.ok_or_else(|| self.invalid("the response has no revision header"))
     }
 

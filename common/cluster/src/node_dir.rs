@@ -354,8 +354,8 @@ fn read_node_key(path: &Path) -> Result<KeyPem, NodeDirError> {
 }
 
 fn rename(dir: &Path, from: &str, to: &str) -> Result<(), NodeDirError> {
-    let renamed = fs::rename(dir.join(from), dir.join(to));
-    let renamed = renamed.and_then(|()| fs::File::open(dir)?.sync_all());
+    let renamed =
+        fs::rename(dir.join(from), dir.join(to)).and_then(|()| fs::File::open(dir)?.sync_all());
     renamed.map_err(|source| NodeDirError::File {
         operation: "write",
         path: dir.join(to),

@@ -80,8 +80,9 @@ pub(crate) async fn require_session(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let cookie = cookies.get(&login::cookie_name(&port.console.mode));
-    let cookie = cookie.map_or("", |cookie| cookie.value());
+    let cookie = cookies
+        .get(&login::cookie_name(&port.console.mode))
+        .map_or("", |cookie| cookie.value());
     let Some(session) = port.console.sessions.find(cookie) else {
         return without_session(&port, &request);
     };

@@ -51,8 +51,10 @@ impl PageRequest {
     /// Returns the URL of this page with one parameter replaced. An empty value removes it.
     pub(crate) fn url_with(&self, name: &str, value: &str) -> String {
         let query = self.query();
-        let kept = query.iter().filter(|(key, _)| key != name);
-        let kept = kept.map(|(key, value)| (key.as_str(), value.as_str()));
+        let kept = query
+            .iter()
+            .filter(|(key, _)| key != name)
+            .map(|(key, value)| (key.as_str(), value.as_str()));
         links::with_query(
             self.uri.path(),
             &kept.chain([(name, value)]).collect::<Vec<_>>(),

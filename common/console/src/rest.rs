@@ -61,8 +61,9 @@ impl LocalRestClient {
             request = request.extension(torii_audit::RepeatedRead);
         }
         let request = request.extension(torii_audit::Via::Console);
-        let request = request.body(Body::from(body));
-        let request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
+        let request = request
+            .body(Body::from(body))
+            .map_err(|error| ConsoleError::bad_request(error.to_string()))?;
         let Ok(response) = self.router.clone().oneshot(request).await;
         let status = response.status();
         if status.is_success() {

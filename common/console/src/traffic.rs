@@ -201,10 +201,10 @@ pub(crate) fn outcomes(counts: &OutcomeCounts) -> Markup {
         ("warn", "Rejected by Envoy", counts.rejected),
         ("bad", "5xx from Envoy", counts.failed),
         ("unknown", "Canceled", counts.canceled),
-    ];
-    let parts = parts.into_iter().filter(|(.., count)| *count > 0);
-    let parts =
-        parts.map(|(class, label, count)| (class, label, percent(count, counts.requests())));
+    ]
+    .into_iter()
+    .filter(|(.., count)| *count > 0)
+    .map(|(class, label, count)| (class, label, percent(count, counts.requests())));
     chart::shares("Responses", &parts.collect::<Vec<_>>())
 }
 

@@ -233,11 +233,16 @@ impl HttpClient {
     async fn execute(&self, mut request: Request) -> Result<http::Response<Vec<u8>>, HttpError> {
         let url = self.check_url(request.url().as_str())?;
         request.url_mut().clone_from(&url);
-        let response = self.client.execute(request).await;
-        let response = response.map_err(|error| HttpError::new(&url, &error))?;
+        let response = self
+            .client
+            .execute(request)
+            .await
+            .map_err(|error| HttpError::new(&url, &error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-        let body = body.map_err(|error| HttpError::new(&url, &*error))?;
+        let body = Limited::new(body, MAX_RESPONSE_BYTES)
+            .collect()
+            .await
+            .map_err(|error| HttpError::new(&url, &*error))?;
         Ok(http::Response::from_parts(head, body.to_bytes().to_vec()))
     }
 
@@ -275,9 +280,10 @@ impl HttpClient {
         let (Some(networks), Some(host)) = (&self.tenant, url.domain()) else {
             return Ok(());
         };
-        let found = tokio::time::timeout(REQUEST_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
-        let found = found.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        let mut found = found.map_err(|error| HttpError::new(&url, &error))?;
+        let mut found = tokio::time::timeout(REQUEST_TIMEOUT, tokio::net::lookup_host((host, 0)))
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| HttpError::new(&url, &error))?;
         if found.all(|address| networks.allows(address.ip())) {
             Ok(())
         } else {
@@ -360,8 +366,7 @@ mod tests {
         client.check_destination(&url).await.unwrap();
         assert!(client.check_url(&url.replace("https", "http")).is_err());
         let url = url.parse().unwrap();
-        let listener = tokio::net::TcpListener::from_std(listener);
-        let listener = listener.unwrap();
+        let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         tokio::select! {
             accepted = listener.accept() => drop(accepted.unwrap()),
             result = client.get::<Value>(&url, None) => panic!("did not connect: {result:?}"),

@@ -81,10 +81,13 @@ async fn run_with_interval(context: IssuerContext, interval: Duration, unknown_k
         let staged = candidates.flat_map(|(candidate, _)| jobs(&candidate));
         let jobs: BTreeMap<_, _> = staged.chain(jobs(&view)).collect();
         retained.retain(|key| !jobs.contains_key(key));
-        let unused = view.list(METADATA).filter(|metadata| {
-            !jobs.contains_key(&metadata.key) && !retained.contains(&metadata.key)
-        });
-        let unused: Vec<_> = unused.map(|metadata| metadata.key.clone()).collect();
+        let unused: Vec<_> = view
+            .list(METADATA)
+            .filter(|metadata| {
+                !jobs.contains_key(&metadata.key) && !retained.contains(&metadata.key)
+            })
+            .map(|metadata| metadata.key.clone())
+            .collect();
         drop(view);
         workers.sync(jobs, |job| {
             keep_current(

@@ -24,13 +24,15 @@ pub fn response_chunks(
     responses: Vec<SenderResponse>,
     identifier: &str,
 ) -> impl Iterator<Item = Bytes> {
-    let parts = responses.into_iter().flat_map(move |mut response| {
-        let entries = std::mem::take(&mut response.entries);
-        let length = entries.iter().map(|entry| entry.encoded().len()).sum();
-        let head = message_start(&kuma::encode_response(&response, identifier), length);
-        iter::once(head).chain(entries.into_iter().map(|entry| entry.encoded()))
-    });
-    let mut parts = parts.peekable();
+    let mut parts = responses
+        .into_iter()
+        .flat_map(move |mut response| {
+            let entries = std::mem::take(&mut response.entries);
+            let length = entries.iter().map(|entry| entry.encoded().len()).sum();
+            let head = message_start(&kuma::encode_response(&response, identifier), length);
+            iter::once(head).chain(entries.into_iter().map(|entry| entry.encoded()))
+        })
+        .peekable();
     iter::from_fn(move || {
         let mut joined = vec![parts.next()?];
         let mut length = joined[0].len();

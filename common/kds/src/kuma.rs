@@ -311,8 +311,9 @@ pub fn encode_request(
 pub fn decode_response(response: DeltaDiscoveryResponse) -> receiver::ReceivedResponse {
     let type_name = KindName::new(&response.type_url);
     let comparison = comparison::decode_comparison(&response.removed_resources);
-    let versions = response.resources.iter();
-    let versions = versions
+    let versions = response
+        .resources
+        .iter()
         .map(|resource| ResourceVersion::parse(&resource.version).unwrap_or_default())
         .collect();
     let items = response

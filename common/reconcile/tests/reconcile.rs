@@ -131,8 +131,11 @@ async fn plan_is_committed_once_with_reconciler_as_actor() {
     }
     assert_eq!(store.view().revision().0, 4);
     let view = store.view();
-    let writers = view.audit().records().map(|record| record.by.as_str());
-    let writers: Vec<_> = writers.collect();
+    let writers: Vec<_> = view
+        .audit()
+        .records()
+        .map(|record| record.by.as_str())
+        .collect();
     assert_eq!(
         writers,
         ["ann", "reconciler twins", "ann", "reconciler twins"]

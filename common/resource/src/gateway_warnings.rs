@@ -84,8 +84,11 @@ impl GatewayBinding<'_> {
     /// Warns about cross-mesh listeners whose tags also match one on another port. Clients and
     /// ingresses select a listener by tags alone (mesh-traffic §5.3).
     fn ambiguous_cross_mesh_listeners(&self) -> impl Iterator<Item = GatewayWarning> {
-        let listeners = self.listeners.iter().enumerate();
-        let listeners = listeners.filter(|(_, listener)| listener.spec.cross_mesh);
+        let listeners = self
+            .listeners
+            .iter()
+            .enumerate()
+            .filter(|(_, listener)| listener.spec.cross_mesh);
         listeners.clone().filter_map(move |(index, listener)| {
             let (_, other) = listeners.clone().find(|(_, other)| {
                 other.spec.port != listener.spec.port
@@ -149,14 +152,16 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
     for gateway in &gateways {
         let listeners = gateway.spec.conf.iter().flat_map(|conf| &conf.listeners);
         for selector in &gateway.spec.selectors {
-            let merged = listeners.clone().map(|listener| {
-                let layers = [&selector.r#match, &gateway.spec.tags, &listener.tags];
-                let pairs = layers.into_iter().flatten();
-                pairs
-                    .map(|(key, value)| (key.clone(), value.clone()))
-                    .collect::<Tags>()
-            });
-            let merged: Vec<Tags> = merged.collect();
+            let merged: Vec<Tags> = listeners
+                .clone()
+                .map(|listener| {
+                    let layers = [&selector.r#match, &gateway.spec.tags, &listener.tags];
+                    let pairs = layers.into_iter().flatten();
+                    pairs
+                        .map(|(key, value)| (key.clone(), value.clone()))
+                        .collect::<Tags>()
+                })
+                .collect();
             let listeners = listeners.clone().zip(&merged);
             let binding = GatewayBinding {
                 key: &gateway.key,

@@ -63,9 +63,11 @@ pub fn check(
     let in_service = gateway.and_then(|gateway| service_namespace(gateway.tags.get(SERVICE)?));
     let namespaces = [labels.get(label::NAMESPACE), in_name, in_service];
 
-    let inbounds = networking.inbound.iter().enumerate();
-    let inbounds =
-        inbounds.map(|(n, inbound)| (format!("networking.inbound[{n}].tags"), &inbound.tags));
+    let inbounds = networking
+        .inbound
+        .iter()
+        .enumerate()
+        .map(|(n, inbound)| (format!("networking.inbound[{n}].tags"), &inbound.tags));
     let gateway = gateway.map(|gateway| ("networking.gateway.tags".to_owned(), &gateway.tags));
     let mut tag_sets = inbounds.chain(gateway).collect::<Vec<_>>();
     let no_tags = Tags::new();

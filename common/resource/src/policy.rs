@@ -227,10 +227,10 @@ pub fn all_for_inbound<'a, K: ConnectionPolicy>(
     policies: impl IntoIterator<Item = &'a Policy<K>>,
     inbound: &Tags,
 ) -> Vec<&'a Policy<K>> {
-    let matching = policies
+    let mut matching: Vec<_> = policies
         .into_iter()
-        .filter(|policy| first_match(K::destinations(&policy.spec), inbound).is_some());
-    let mut matching: Vec<_> = matching.collect();
+        .filter(|policy| first_match(K::destinations(&policy.spec), inbound).is_some())
+        .collect();
     matching.sort_by_cached_key(|policy| {
         let first = K::sources(&policy.spec).first().map(selector_rank);
         (

@@ -275,21 +275,25 @@ impl SchemaDialect {
     /// Converts a schema that was derived from the spec of a JSON kind. Unknown fields stay allowed,
     /// because they may come from a newer Kuma.
     fn derived(self, derived: &Value) -> Value {
-        let alternatives = derived["anyOf"]
+        let alternatives: Vec<_> = derived["anyOf"]
             .as_array()
-            .or_else(|| derived["oneOf"].as_array());
-        let alternatives = alternatives.into_iter().flatten();
-        let alternatives: Vec<_> = alternatives.filter(|one| one["type"] != "null").collect();
+            .or_else(|| derived["oneOf"].as_array())
+            .into_iter()
+            .flatten()
+            .filter(|one| one["type"] != "null")
+            .collect();
         let mut schema = match alternatives[..] {
             [] => self.derived_type(derived),
             [only] => self.derived(only),
             _ => {
                 // An enum with documented variants.
-                let names = alternatives.iter().flat_map(|one| {
-                    let names = one["enum"].as_array().into_iter().flatten();
-                    names.chain(one.get("const"))
-                });
-                let names: Vec<_> = names.collect();
+                let names: Vec<_> = alternatives
+                    .iter()
+                    .flat_map(|one| {
+                        let names = one["enum"].as_array().into_iter().flatten();
+                        names.chain(one.get("const"))
+                    })
+                    .collect();
                 if names.len() < alternatives.len() {
                     self.derived_type(&Value::Null)
                 } else {
@@ -308,9 +312,14 @@ impl SchemaDialect {
     }
 
     fn derived_type(self, derived: &Value) -> Value {
-        let types = derived["type"].as_array().into_iter().flatten();
-        let types = types.chain([&derived["type"]]).filter_map(Value::as_str);
-        let types: Vec<_> = types.filter(|name| *name != "null").collect();
+        let types: Vec<_> = derived["type"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain([&derived["type"]])
+            .filter_map(Value::as_str)
+            .filter(|name| *name != "null")
+            .collect();
         let mut schema = match (&types[..], self) {
             (["object"], _) => return self.derived_object(derived),
             (["array"], _) => json!({"type": "array", "items": self.derived(&derived["items"])}),

@@ -215,8 +215,11 @@ fn ca_secrets(mesh: &str, spec: &[u8]) -> Vec<String> {
 fn external_service_secrets(spec: &[u8]) -> Vec<String> {
     let spec: kuma::ExternalService = decode(spec);
     let tls = spec.networking.and_then(|networking| networking.tls);
-    let sources = tls.map(|tls| [tls.ca_cert, tls.client_cert, tls.client_key]);
-    let sources = sources.into_iter().flatten().flatten();
+    let sources = tls
+        .map(|tls| [tls.ca_cert, tls.client_cert, tls.client_key])
+        .into_iter()
+        .flatten()
+        .flatten();
     sources.filter_map(secret_name).collect()
 }
 

@@ -46,8 +46,9 @@ pub fn declared(kind: &str, spec: &[u8]) -> Hostnames {
     let Some(find) = finder(kind) else {
         return Hostnames::new();
     };
-    let names = find(spec).filter(|names| !names.is_empty());
-    let names = names.unwrap_or_else(|| vec![ANY.to_owned()]);
+    let names = find(spec)
+        .filter(|names| !names.is_empty())
+        .unwrap_or_else(|| vec![ANY.to_owned()]);
     names.iter().map(|name| normalize_or_any(name)).collect()
 }
 

@@ -103,8 +103,10 @@ pub(crate) fn keep_observed(written: Vec<u8>, stored: &[u8]) -> Vec<u8> {
     let (Ok(mut fields), Ok(before)) = (parse(&written), parse(stored)) else {
         return written;
     };
-    let observed = [STATE, IDENTITIES].map(|field| before.get_key_value(field));
-    let observed = observed.into_iter().flatten();
+    let observed = [STATE, IDENTITIES]
+        .map(|field| before.get_key_value(field))
+        .into_iter()
+        .flatten();
     fields.extend(observed.map(|(field, value)| (field.clone(), value.clone())));
     if fields == before {
         stored.to_vec()

@@ -434,8 +434,11 @@ impl Rollout {
         let (phase, message) = if self.is_held {
             (Phase::Paused, self.pause_message("an operator paused it"))
         } else if self.has_started {
-            let stage = self.status.stages.get(self.status.stage);
-            let stage = stage.map_or("", String::as_str);
+            let stage = self
+                .status
+                .stages
+                .get(self.status.stage)
+                .map_or("", String::as_str);
             (Phase::Progressing, format!("{}: {stage}", self.position()))
         } else {
             let message = "it starts as soon as no other rollout is running";

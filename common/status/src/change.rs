@@ -209,15 +209,18 @@ impl Change {
         };
         let settled = !verdict.is_waiting && (done || !blocking().all(may_recover));
         let mut seen = BTreeSet::new();
-        let problems = verdict.findings.into_iter().map(|finding| ReportedProblem {
-            severity: if blocks(&finding) {
-                Severity::Error
-            } else {
-                Severity::Warning
-            },
-            ..finding.problem
-        });
-        let mut problems: Vec<_> = problems.collect();
+        let mut problems: Vec<_> = verdict
+            .findings
+            .into_iter()
+            .map(|finding| ReportedProblem {
+                severity: if blocks(&finding) {
+                    Severity::Error
+                } else {
+                    Severity::Warning
+                },
+                ..finding.problem
+            })
+            .collect();
         problems.sort_by_key(|problem| !problem.is_error());
         problems.retain(|problem| seen.insert(problem.to_string()));
         PropagationStatus {

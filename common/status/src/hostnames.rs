@@ -46,12 +46,14 @@ pub fn hostname_table(zones: &[ReportedZone], role: ControlPlaneRole) -> Vec<Hos
         .map(|((name, _), health)| (*name, health))
         .collect();
     let silent = zones.iter().filter(|zone| zone.hostnames.is_none());
-    let guessed = silent.flat_map(|zone| {
-        let reason = why_not_drainable(zone).unwrap_or("the zone has not reported its hostnames");
-        let all = known.iter();
-        all.map(move |(name, health)| ((*name, &*zone.name), unknown(health, zone, reason)))
-    });
-    let guessed: Vec<_> = guessed.collect();
+    let guessed: Vec<_> = silent
+        .flat_map(|zone| {
+            let reason =
+                why_not_drainable(zone).unwrap_or("the zone has not reported its hostnames");
+            let all = known.iter();
+            all.map(move |(name, health)| ((*name, &*zone.name), unknown(health, zone, reason)))
+        })
+        .collect();
     table.extend(guessed);
     table.into_values().collect()
 }

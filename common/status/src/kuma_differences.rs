@@ -193,8 +193,9 @@ fn spec_of(resource: &Resource) -> Value {
 /// Returns the gateway, hostnames and matches of each rule that a MeshHTTPRoute has for gateways.
 fn gateway_matches(spec: &Value) -> impl Iterator<Item = String> {
     let gateway = text(&spec["targetRef"]["name"]);
-    let to = items(&spec["to"]).iter();
-    let to = to.filter(|to| to["targetRef"]["kind"] == "Mesh");
+    let to = items(&spec["to"])
+        .iter()
+        .filter(|to| to["targetRef"]["kind"] == "Mesh");
     to.flat_map(move |to| {
         let matches = items(&to["rules"])
             .iter()

@@ -311,8 +311,11 @@ impl Store {
             // Raft waits for the disk, so this node may not even know the leader.
             self.inner.check_disk()?;
         }
-        let read_index = self.inner.read_index(self.fence, deadline).await;
-        let read_index = read_index.inspect_err(|_| metrics::record_read_failure())?;
+        let read_index = self
+            .inner
+            .read_index(self.fence, deadline)
+            .await
+            .inspect_err(|_| metrics::record_read_failure())?;
         if is_follower && *self.inner.applied.borrow() < read_index {
             self.inner.check_disk()?;
         }

@@ -79,7 +79,9 @@ pub(crate) async fn stop(raft: &Raft, stop_tx: &watch::Sender<StopReason>, reaso
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&'static str>().copied();
-    let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+    let text = panic
+        .downcast_ref::<&'static str>()
+        .copied()
+        .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     text.unwrap_or("(no message)")
 }

@@ -27,8 +27,9 @@ async fn store_stops_and_names_task_on_task_panic() {
         let config = StoreConfig::single("a", dir.path());
         fail::cfg(task, "panic").unwrap();
         let store = Store::open(config.clone(), None).await.unwrap();
-        let reason = timeout(STOP_TIMEOUT, store.stopped()).await;
-        let reason = reason.unwrap_or_else(|_| panic!("store kept running after {task} panicked"));
+        let reason = timeout(STOP_TIMEOUT, store.stopped())
+            .await
+            .unwrap_or_else(|_| panic!("store kept running after {task} panicked"));
         fail::remove(task);
         let message = format!("{reason:?}");
         assert!(

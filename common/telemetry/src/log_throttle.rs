@@ -97,11 +97,11 @@ impl ThrottleState {
         let suppressed = self
             .callsites
             .values_mut()
-            .filter(|state| state.suppressed > 0);
-        let suppressed = suppressed.map(|state| SuppressionReport {
-            lines: std::mem::take(&mut state.suppressed),
-            sample: std::mem::take(&mut state.sample),
-        });
+            .filter(|state| state.suppressed > 0)
+            .map(|state| SuppressionReport {
+                lines: std::mem::take(&mut state.suppressed),
+                sample: std::mem::take(&mut state.sample),
+            });
         suppressed.collect()
     }
 }

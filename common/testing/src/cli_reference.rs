@@ -40,8 +40,9 @@ pub fn sections(command: &Command, shared: &[[String; 4]], shared_note: &str) ->
     blocks.extend((!rows.is_empty()).then(|| table(COLUMNS, rows)));
     blocks.extend(has_shared.then(|| shared_note.to_owned()));
 
-    let examples = command.get_after_long_help();
-    let examples = examples.or_else(|| command.get_after_help());
+    let examples = command
+        .get_after_long_help()
+        .or_else(|| command.get_after_help());
     blocks.extend(examples.map(|examples| format!("```text\n{examples}\n```")));
     for subcommand in subcommands {
         blocks.push(sections(subcommand, shared, shared_note));
@@ -66,11 +67,15 @@ pub fn row(argument: &Arg) -> [String; 4] {
     let syntax = code(short.into_iter().chain([argument.to_string()]));
     let variable = code(argument.get_env().map(|name| name.to_string_lossy()));
 
-    let help = argument.get_long_help().or_else(|| argument.get_help());
-    let help = help.unwrap().to_string();
+    let help = argument
+        .get_long_help()
+        .or_else(|| argument.get_help())
+        .unwrap()
+        .to_string();
     // A default that is applied after parsing is stated at the end of the help text.
-    let stated = help.strip_suffix(']');
-    let stated = stated.and_then(|help| help.rsplit_once(" [default: "));
+    let stated = help
+        .strip_suffix(']')
+        .and_then(|help| help.rsplit_once(" [default: "));
     let (help, default) = match stated {
         Some((help, default)) => (help, escape(default)),
         None if argument.is_required_set() => (&*help, "required".to_owned()),

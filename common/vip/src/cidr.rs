@@ -219,13 +219,15 @@ impl ActiveVipCidrs {
         let decode = || {
             let spec = resource?.decode::<Config>().ok()?;
             let stored: Vec<StoredCidr> = serde_json::from_str(&spec.config).ok()?;
-            let cidrs = stored.into_iter().map(|cidr| {
-                Some(ActiveCidr {
-                    network: cidr.network.parse().ok()?,
-                    until: cidr.until,
+            let cidrs: Vec<_> = stored
+                .into_iter()
+                .map(|cidr| {
+                    Some(ActiveCidr {
+                        network: cidr.network.parse().ok()?,
+                        until: cidr.until,
+                    })
                 })
-            });
-            let cidrs: Vec<_> = cidrs.collect::<Option<_>>()?;
+                .collect::<Option<_>>()?;
             (!cidrs.is_empty()).then_some(Self(cidrs))
         };
         decode().unwrap_or_default()
@@ -233,11 +235,14 @@ impl ActiveVipCidrs {
 
     /// Returns the Config resource that stores these CIDRs.
     pub fn to_resource(&self) -> Resource {
-        let stored = self.0.iter().map(|cidr| StoredCidr {
-            network: cidr.network.to_string(),
-            until: cidr.until,
-        });
-        let stored: Vec<_> = stored.collect();
+        let stored: Vec<_> = self
+            .0
+            .iter()
+            .map(|cidr| StoredCidr {
+                network: cidr.network.to_string(),
+                until: cidr.until,
+            })
+            .collect();
         let spec = Spec {
             // Serializing strings and timestamps cannot fail.
             config: serde_json::to_string(&stored).unwrap_or_default(),

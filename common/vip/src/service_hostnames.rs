@@ -188,8 +188,8 @@ impl ServiceHostnames {
     /// Returns the result of each generator that selects `service`, ordered by generator name.
     pub fn addresses(&self, service: &Resource) -> impl Iterator<Item = GeneratedAddress> {
         self.generators.values().filter_map(move |generator| {
-            let hostname = generator.generate(service, &self.zone)?;
-            let hostname = hostname
+            let hostname = generator
+                .generate(service, &self.zone)?
                 .map_err(GenerationError::Template)
                 .and_then(|hostname| match self.owner(&service.key.mesh, &hostname) {
                     Some(owner) if *owner != service.key => {

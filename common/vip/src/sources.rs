@@ -182,8 +182,9 @@ impl HostnameSources {
             let (_, generated) = VirtualOutbound::generate_hostname(spec, &tags)?;
             validation::normalize(&generated.ok()?.host)
         });
-        let used = names.filter(|name| leases.is_used(name));
-        let used = used.map(|name| (Arc::from(name.as_str()), leases.origin(&name)));
+        let used = names
+            .filter(|name| leases.is_used(name))
+            .map(|name| (Arc::from(name.as_str()), leases.origin(&name)));
         self.lingering.extend(used);
     }
 
@@ -205,15 +206,17 @@ impl HostnameSources {
                 mesh.services.contains(service) || self.removed_services.contains(service)
             })
         };
-        let removed = leases.used_names().filter(|name| !current.contains(*name));
-        let removed = removed.map(|name| (name.clone(), leases.origin(name)));
-        let removed = removed.filter(|(name, origin)| {
-            self.meshes.values().any(|mesh| {
-                mesh.lingering_claims(name, origin)
-                    .any(|claim| has_known_service(mesh, &claim))
+        let removed: Vec<_> = leases
+            .used_names()
+            .filter(|name| !current.contains(*name))
+            .map(|name| (name.clone(), leases.origin(name)))
+            .filter(|(name, origin)| {
+                self.meshes.values().any(|mesh| {
+                    mesh.lingering_claims(name, origin)
+                        .any(|claim| has_known_service(mesh, &claim))
+                })
             })
-        });
-        let removed: Vec<_> = removed.collect();
+            .collect();
         self.lingering.extend(removed);
     }
 
@@ -236,8 +239,11 @@ impl HostnameSources {
 
     /// Builds the hostname table of `mesh`.
     pub fn hostname_table(&self, mesh: &str) -> HostnameTable {
-        let local = self.meshes.get(mesh);
-        let local = local.into_iter().flat_map(MeshSources::claims);
+        let local = self
+            .meshes
+            .get(mesh)
+            .into_iter()
+            .flat_map(MeshSources::claims);
         let removed = self.removed_services.iter().map(|service| {
             service_claim(service, HostnameProvider::RemovedService(service.clone()))
         });
@@ -269,8 +275,7 @@ impl HostnameSources {
     pub(crate) fn hostnames_with_creators(
         &self,
     ) -> impl Iterator<Item = (Arc<str>, HostnameCreator)> {
-        let claims = self.meshes.values().flat_map(MeshSources::claims);
-        let claims = claims.chain(
+        let claims = self.meshes.values().flat_map(MeshSources::claims).chain(
             self.cross_mesh_listeners
                 .iter()
                 .map(CrossMeshListener::claim),

@@ -126,8 +126,8 @@ impl VipTracker {
     fn origin(&self, name: &Arc<str>) -> Option<HostnameOrigin> {
         let entries = self
             .ref_counts
-            .range((name.clone(), HostnameCreator::Service)..);
-        let entries = entries.take_while(|((other, _), _)| other == name);
+            .range((name.clone(), HostnameCreator::Service)..)
+            .take_while(|((other, _), _)| other == name);
         let mut creators = entries.map(|((_, creator), _)| creator.clone()).peekable();
         creators.peek()?;
         Some(HostnameOrigin::from_creators(creators))

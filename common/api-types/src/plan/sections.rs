@@ -100,8 +100,9 @@ fn counted(count: u64, noun: &str) -> String {
 }
 
 fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
-    let changed = effect.changed.iter();
-    let changed: Vec<_> = changed
+    let changed: Vec<_> = effect
+        .changed
+        .iter()
         .map(|(noun, count)| counted(*count as u64, noun))
         .collect();
     let zones = effect.zones.join(", ");

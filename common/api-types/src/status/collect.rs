@@ -288,8 +288,10 @@ pub fn proxy_problems(
 }
 
 fn format_since(unix_ms: u64) -> String {
-    let time = i64::try_from(unix_ms).ok().filter(|time| *time > 0);
-    let time = time.and_then(|time| Timestamp::from_millisecond(time).ok());
+    let time = i64::try_from(unix_ms)
+        .ok()
+        .filter(|time| *time > 0)
+        .and_then(|time| Timestamp::from_millisecond(time).ok());
     time.map_or_else(String::new, |time| {
         format!(" since {}", time.strftime("%Y-%m-%d %H:%M:%SZ"))
     })

@@ -231,8 +231,10 @@ impl fmt::Display for ReportedProblem {
             ProblemCategory::ControlPlane if !self.zone.is_empty() => String::new(),
             _ => self.title(),
         };
-        let parts = [location.as_str(), &title, &self.field, &self.reason];
-        let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+        let parts: Vec<&str> = [location.as_str(), &title, &self.field, &self.reason]
+            .into_iter()
+            .filter(|part| !part.is_empty())
+            .collect();
         f.write_str(&parts.join(": "))
     }
 }

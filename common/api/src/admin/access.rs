@@ -102,8 +102,7 @@ pub(crate) async fn check(request: AuthenticatedRequest) -> Result<Response, Pro
     let key = resource_key(verb, &query)?;
     let view = request.api.store.view();
     // The answer must not depend on a resource that the caller may not read.
-    let stored = key.as_ref().and_then(|key| view.get(key));
-    let stored = stored.filter(|stored| {
+    let stored = key.as_ref().and_then(|key| view.get(key)).filter(|stored| {
         verb != AccessVerb::Create
             && query.hostnames.is_none()
             && request.permissions().can_read(stored)
@@ -204,8 +203,11 @@ fn subject(request: &AuthenticatedRequest) -> Result<Identity, Problem> {
             "ask about another user",
         )?;
     }
-    let groups = groups.iter().flat_map(|groups| groups.split(','));
-    let groups = groups.filter(|group| !group.is_empty()).map(str::to_owned);
+    let groups = groups
+        .iter()
+        .flat_map(|groups| groups.split(','))
+        .filter(|group| !group.is_empty())
+        .map(str::to_owned);
     Ok(Identity::user(
         user.unwrap_or_else(|| "(unnamed)".to_owned()),
         groups.collect(),

@@ -185,11 +185,12 @@ async fn handle_client(
     {
         return;
     }
-    let response = issue_token(request.trim(), actor, store, keys, audit_log).await;
-    let mut response = response.unwrap_or_else(|error| AdminTokenResponse {
-        error,
-        ..AdminTokenResponse::default()
-    });
+    let mut response = issue_token(request.trim(), actor, store, keys, audit_log)
+        .await
+        .unwrap_or_else(|error| AdminTokenResponse {
+            error,
+            ..AdminTokenResponse::default()
+        });
     // The token is useful even without these.
     if let Ok(ca_pem) = fs::read_to_string(&endpoint.ca_file) {
         (response.address, response.ca_pem) = (Some(endpoint.address), ca_pem);

@@ -421,8 +421,10 @@ fn tls_secret_refs(resource: &Resource) -> Vec<ScopedName> {
         .flat_map(|tls| tls.certificate_refs)
         .chain(client)
         .map(|reference| {
-            let namespace = reference.namespace.as_deref();
-            let namespace = namespace.unwrap_or(&meta.name.namespace);
+            let namespace = reference
+                .namespace
+                .as_deref()
+                .unwrap_or(&meta.name.namespace);
             let name = NamespacedName::new(namespace, &reference.name);
             (name, meta.is_global)
         })

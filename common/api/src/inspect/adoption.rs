@@ -48,9 +48,9 @@ pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
     let reports = Proxies::new(std::slice::from_ref(zone));
     for (name, proxies) in meshes {
         let key = ResourceKey::of::<Mesh>("", name);
-        let mesh = view.get(&key);
-        let mesh =
-            mesh.filter(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(&zone.name));
+        let mesh = view
+            .get(&key)
+            .filter(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(&zone.name));
         let mut resources = BTreeMap::new();
         if let Some(mesh) = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok()) {
             let reported = proxies.iter().filter_map(|proxy| reports.report(proxy, ""));
@@ -95,8 +95,10 @@ fn change(effect: AdoptionEffect, key: &ResourceKey, reason: &str) -> AdoptionCh
 /// Counts the resources of a mesh that were written at this control plane, except Secrets and
 /// shadow policies.
 fn count_resources(view: &View, mesh: &str) -> BTreeMap<String, usize> {
-    let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
+    let kinds = KINDS
+        .iter()
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
     let counts = kinds.filter_map(|kind| {
         let resources = view.list_in(kind.name, mesh);
         let from_global =

@@ -155,9 +155,10 @@ fn find_conflicts(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
     let all_meshes = written
         .iter()
         .any(|key| key.kind.as_str() == MeshGateway::DESCRIPTOR.name && defines_hostnames(key));
-    let meshes = view.list(Mesh::DESCRIPTOR.name);
-    let meshes = meshes.map(|mesh| mesh.key.name.as_str());
-    let meshes = meshes.filter(|mesh| all_meshes || written.iter().any(|key| key.mesh == *mesh));
+    let meshes = view
+        .list(Mesh::DESCRIPTOR.name)
+        .map(|mesh| mesh.key.name.as_str())
+        .filter(|mesh| all_meshes || written.iter().any(|key| key.mesh == *mesh));
     let mut conflicts: BTreeMap<(ResourceKey, String), Vec<&str>> = BTreeMap::new();
     for mesh in meshes {
         let written_key = |provider: &HostnameProvider| {
@@ -237,12 +238,14 @@ fn affected_providers(conflict: &HostnameConflict) -> Vec<(&HostnameProvider, St
 fn list_hostnames(view: &View) -> HostnameList {
     let sources = vip_changes::sources(view);
     let leases = vip_changes::leases(view);
-    let meshes = view.list(Mesh::DESCRIPTOR.name).filter(|mesh| {
-        let settings = mesh.decode::<Mesh>().unwrap_or_default().mesh_services;
-        settings.is_none_or(|settings| settings.mode() != ServicesMode::Exclusive)
-    });
-    let meshes = meshes.map(|mesh| mesh.key.name.as_str());
-    let meshes: BTreeSet<&str> = meshes.collect();
+    let meshes: BTreeSet<&str> = view
+        .list(Mesh::DESCRIPTOR.name)
+        .filter(|mesh| {
+            let settings = mesh.decode::<Mesh>().unwrap_or_default().mesh_services;
+            settings.is_none_or(|settings| settings.mode() != ServicesMode::Exclusive)
+        })
+        .map(|mesh| mesh.key.name.as_str())
+        .collect();
     let mut entries: BTreeMap<String, HostnameEntry> = BTreeMap::new();
     let mut ports: BTreeMap<(String, u16, String, bool), Vec<String>> = BTreeMap::new();
     let mut conflicts: BTreeMap<(String, u16, String, String), Vec<String>> = BTreeMap::new();
@@ -257,8 +260,10 @@ fn list_hostnames(view: &View) -> HostnameList {
                     ..HostnameEntry::default()
                 });
             if let Some(entry) = entries.get_mut(&**name) {
-                let new_aliases = resolved.aliases.iter().map(ToString::to_string);
-                let new_aliases: Vec<_> = new_aliases
+                let new_aliases: Vec<_> = resolved
+                    .aliases
+                    .iter()
+                    .map(ToString::to_string)
                     .filter(|alias| !entry.aliases.contains(alias))
                     .collect();
                 entry.aliases.extend(new_aliases);

@@ -88,8 +88,10 @@ fn count_by_kind(
     mesh: &str,
     include: fn(&Descriptor) -> bool,
 ) -> BTreeMap<String, KindCount> {
-    let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && include(kind));
+    let kinds = KINDS
+        .iter()
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.scope == Scope::Mesh && include(kind));
     let counts = kinds.filter_map(|kind| {
         let count = context.view.list_in(kind.name, mesh).count();
         (count > 0).then(|| (kind.name.to_owned(), KindCount { total: count }))

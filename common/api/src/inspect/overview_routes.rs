@@ -182,8 +182,11 @@ async fn get_zone(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let context = InspectContext::load(&request, &source).await?;
-    let zone = context.zones.iter().find(|zone| zone.name == name);
-    let zone = zone.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+    let zone = context
+        .zones
+        .iter()
+        .find(|zone| zone.name == name)
+        .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
     let document = zone::overview(&context.view, zone);
     Ok(json::response(StatusCode::OK, &document))
 }
@@ -342,7 +345,7 @@ async fn get_service(
     let proxies = proxy::Proxies::new(&context.zones);
     let insight = service::insights(&context, &proxies, &mesh)
         .into_iter()
-        .find(|insight| insight.metadata.name == name);
-    let insight = insight.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+        .find(|insight| insight.metadata.name == name)
+        .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
     Ok(json::response(StatusCode::OK, &insight))
 }

@@ -47,11 +47,12 @@ pub(super) struct Policies<'a> {
 impl<'a> Policies<'a> {
     /// `local_zone` is empty on the global control plane.
     pub(super) fn for_mesh(view: &'a View, mesh: &'a str, local_zone: &'a str) -> Self {
-        let routes = view.list_in(MeshGatewayRoute::DESCRIPTOR.name, mesh);
-        let routes = routes.filter_map(|route| {
-            let spec = route.decode::<MeshGatewayRoute>().ok()?;
-            Some((route.key.clone(), spec))
-        });
+        let routes = view
+            .list_in(MeshGatewayRoute::DESCRIPTOR.name, mesh)
+            .filter_map(|route| {
+                let spec = route.decode::<MeshGatewayRoute>().ok()?;
+                Some((route.key.clone(), spec))
+            });
         Self {
             view,
             mesh,
@@ -278,15 +279,18 @@ impl<'a> Policies<'a> {
             Protocol::Http | Protocol::Https => "MeshHTTPRoute",
             _ => "MeshTCPRoute",
         });
-        let routes = routes.iter().map(|route| {
-            let hostnames = target_refs::route_hostnames(self.view, route);
-            AttachedRoute {
-                route: &route.key,
-                hosts: common_hosts(&listener.spec.hostname, &hostnames),
-                backends: target_refs::route_backends(route).collect(),
-            }
-        });
-        let mut routes: Vec<_> = routes.filter(|route| !route.hosts.is_empty()).collect();
+        let mut routes: Vec<_> = routes
+            .iter()
+            .map(|route| {
+                let hostnames = target_refs::route_hostnames(self.view, route);
+                AttachedRoute {
+                    route: &route.key,
+                    hosts: common_hosts(&listener.spec.hostname, &hostnames),
+                    backends: target_refs::route_backends(route).collect(),
+                }
+            })
+            .filter(|route| !route.hosts.is_empty())
+            .collect();
         if routes.is_empty() {
             routes.extend(self.gateway_routes(listener.spec, &listener.tags));
         }
@@ -411,12 +415,15 @@ fn tagged_listeners<'a>(
 ) -> Vec<(&'a Listener, Tags)> {
     let mut tags: Tags = proxy_tags(networking).into_iter().flatten().collect();
     tags.extend(gateway.tags.clone());
-    let listeners = gateway.conf.iter().flat_map(|conf| &conf.listeners);
-    let listeners = listeners.map(|listener| {
-        let mut tags = tags.clone();
-        tags.extend(listener.tags.clone());
-        (listener, tags)
-    });
+    let listeners = gateway
+        .conf
+        .iter()
+        .flat_map(|conf| &conf.listeners)
+        .map(|listener| {
+            let mut tags = tags.clone();
+            tags.extend(listener.tags.clone());
+            (listener, tags)
+        });
     listeners.collect()
 }
 

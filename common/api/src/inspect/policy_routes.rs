@@ -138,8 +138,9 @@ async fn find_policy(
     plural: &str,
     name: &str,
 ) -> Result<(View, ResourceKey), Problem> {
-    let kind = registry::by_plural(plural).filter(|kind| kind.descriptor.scope == Scope::Mesh);
-    let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+    let kind = registry::by_plural(plural)
+        .filter(|kind| kind.descriptor.scope == Scope::Mesh)
+        .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
     let view = current_view(request).await?;
     let key = ResourceKey::new(kind.descriptor.name, mesh, name);
     authz::check_get(

@@ -130,8 +130,10 @@ impl<'a> PolicyValueCollector<'a> {
                 let layers = policies.to_layers(kind, Destination::Tagged { service, zone }, &[]);
                 add_specific(format!("to {}", describe(target)), layers);
             }
-            let services = targets.filter(|target| target.kind == TargetKind::MeshService);
-            let services: BTreeSet<&str> = services.map(|target| &*target.name).collect();
+            let services: BTreeSet<&str> = targets
+                .filter(|target| target.kind == TargetKind::MeshService)
+                .map(|target| &*target.name)
+                .collect();
             for service in services.into_iter().filter(|name| !name.is_empty()) {
                 let layers = policies.to_layers(kind, tagged(service), &[]);
                 add_specific(format!("to {SERVICE}={service}"), layers);

@@ -128,11 +128,10 @@ fn proxy_insight(zone: &ReportedZone, proxy: &ReportedProxy, local_zone: &str) -
         proxy.connected_since_unix_ms,
         disconnected_at,
         zone.connected_at_unix_ms,
-    ];
-    let connected_at = connected_at
-        .into_iter()
-        .find(|at| *at > 0)
-        .unwrap_or_default();
+    ]
+    .into_iter()
+    .find(|at| *at > 0)
+    .unwrap_or_default();
     let activity = &proxy.activity;
     let count = |count: u64| (count > 0).then(|| count.to_string());
     let version = || ProxyVersions {

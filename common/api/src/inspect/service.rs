@@ -53,8 +53,8 @@ pub(super) fn count_services(
     let services = mesh_services(context, proxies, mesh);
     let external = services
         .values()
-        .filter(|service| service.service_type == EXTERNAL);
-    let external = external.count();
+        .filter(|service| service.service_type == EXTERNAL)
+        .count();
     (services.len() - external, external)
 }
 

@@ -20,11 +20,13 @@ pub(super) trait PolicyTable {
 
 impl<K: ConnectionPolicy> PolicyTable for Vec<Policy<K>> {
     fn for_backend(&self, listener: &Tags, backend: &Tags) -> Option<&ResourceKey> {
-        let candidates = self.iter().filter_map(|policy| {
-            let rank = K::selects(&policy.spec, listener)?;
-            Some(Candidate { policy, rank })
-        });
-        let candidates: Vec<_> = candidates.collect();
+        let candidates: Vec<_> = self
+            .iter()
+            .filter_map(|policy| {
+                let rank = K::selects(&policy.spec, listener)?;
+                Some(Candidate { policy, rank })
+            })
+            .collect();
         policy::for_destination(&candidates, backend).map(|policy| &policy.key)
     }
 

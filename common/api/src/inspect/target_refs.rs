@@ -47,8 +47,10 @@ impl<'a> TargetRefs<'a> {
     ) -> (MatchedPolicies, Vec<MatchedPolicies>) {
         let identity = ResourceIdentity::of(dataplane);
         let attachments = Attachment::of_sidecar(&identity, self.zone_of(dataplane), networking);
-        let inbounds = attachments.chunks(1).take(networking.inbound.len());
-        let inbounds = inbounds.map(|inbound| self.table.matching(inbound));
+        let inbounds = attachments
+            .chunks(1)
+            .take(networking.inbound.len())
+            .map(|inbound| self.table.matching(inbound));
         (self.table.matching(&attachments), inbounds.collect())
     }
 
@@ -134,8 +136,10 @@ fn has_parent(view: &View, kind: &str, name: &NamespacedName, gateway: &Namespac
     let keys = [copy_name(&stored), stored].map(|name| ResourceKey::new(kind, "", &name));
     keys.iter().filter_map(|key| view.get(key)).any(|object| {
         let spec: Value = serde_json::from_slice(&object.spec).unwrap_or_default();
-        let parents = spec["parentRefs"].as_array().into_iter().flatten();
-        let mut parents = parents
+        let mut parents = spec["parentRefs"]
+            .as_array()
+            .into_iter()
+            .flatten()
             .chain(spec.get("parentRef"))
             .flat_map(ParentRef::deserialize);
         parents.any(|parent| match parent.target(&name.namespace) {
@@ -158,8 +162,9 @@ pub(super) fn route_hostnames(view: &View, route: &TargetRefPolicy) -> Vec<Strin
     let spec = view.get(&route.key).map_or(&[][..], |route| &route.spec);
     let spec: Value = serde_json::from_slice(spec).unwrap_or_default();
     let items = spec["to"].as_array().into_iter().flatten();
-    let lists = items.map(|item| item["hostnames"].as_array().filter(|list| !list.is_empty()));
-    let lists: Option<Vec<_>> = lists.collect();
+    let lists: Option<Vec<_>> = items
+        .map(|item| item["hostnames"].as_array().filter(|list| !list.is_empty()))
+        .collect();
     let names = lists.into_iter().flatten().flatten();
     names.filter_map(Value::as_str).map(str::to_owned).collect()
 }

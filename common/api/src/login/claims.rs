@@ -68,8 +68,11 @@ pub(super) struct ClaimRules {
 impl ClaimRules {
     /// Returns whether `claims` has every claim that these rules read.
     pub(super) fn is_complete(&self, claims: &Value) -> bool {
-        let names = self.required.keys().chain([&self.user_claim]);
-        let mut names = names.chain(&self.groups_claim);
+        let mut names = self
+            .required
+            .keys()
+            .chain([&self.user_claim])
+            .chain(&self.groups_claim);
         names.all(|name| find(claims, name).is_some())
     }
 

@@ -210,8 +210,9 @@ impl ProviderEntry {
         if let Some(group) = granted.find(|group| group.is_empty() || !is_valid_name(group)) {
             return Err(format!("groups and groupMappings: invalid group {group:?}"));
         }
-        let groups_claim = self.groups_claim;
-        let groups_claim = groups_claim.or_else(|| is_interactive.then(|| "groups".to_owned()));
+        let groups_claim = self
+            .groups_claim
+            .or_else(|| is_interactive.then(|| "groups".to_owned()));
         if groups_claim.is_none() && !self.group_mappings.is_empty() {
             return Err("groupMappings: has no effect without groupsClaim".to_owned());
         }

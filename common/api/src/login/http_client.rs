@@ -17,8 +17,10 @@ impl ProviderClient {
             Some(path) => format!("caFile: {}: {cause}", path.display()),
             None => format!("caFile: {cause}"),
         };
-        let ca_pem = path.map(std::fs::read).transpose();
-        let ca_pem = ca_pem.map_err(|error| failure(error.to_string()))?;
+        let ca_pem = path
+            .map(std::fs::read)
+            .transpose()
+            .map_err(|error| failure(error.to_string()))?;
         let client = HttpClient::new(config.issuer.url(), ca_pem.as_deref(), None);
         client.map(Self).map_err(failure)
     }

@@ -135,8 +135,11 @@ impl Provider {
 
     async fn fetch(&self) -> Result<Metadata, LoginError> {
         let http = ProviderClient::new(&self.config).map_err(|cause| self.failure(&cause))?;
-        let endpoints = http.0.discover::<Endpoints>(&self.config.issuer).await;
-        let endpoints = endpoints.map_err(|error| self.failure(&error))?;
+        let endpoints = http
+            .0
+            .discover::<Endpoints>(&self.config.issuer)
+            .await
+            .map_err(|error| self.failure(&error))?;
         let keys = http.0.get(&endpoints.jwks_uri, None).await;
         Ok(Metadata {
             keys: keys.map_err(|error| self.failure(&error))?,
@@ -152,11 +155,16 @@ impl Provider {
         redirect_uri: String,
     ) -> Result<BrowserLogin, LoginError> {
         let metadata = self.metadata().await?;
-        let endpoint = metadata.endpoints.authorization_endpoint.clone();
-        let endpoint = endpoint.filter(|endpoint| is_secure(endpoint.url()));
-        let endpoint = endpoint.ok_or_else(|| self.unsupported("authorization_endpoint"))?;
-        let client = self.client(&metadata)?.set_auth_uri(endpoint);
-        let client = client.set_redirect_uri(parse_redirect_uri(redirect_uri)?);
+        let endpoint = metadata
+            .endpoints
+            .authorization_endpoint
+            .clone()
+            .filter(|endpoint| is_secure(endpoint.url()))
+            .ok_or_else(|| self.unsupported("authorization_endpoint"))?;
+        let client = self
+            .client(&metadata)?
+            .set_auth_uri(endpoint)
+            .set_redirect_uri(parse_redirect_uri(redirect_uri)?);
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let nonce = nonce_for(&challenge);
         let flow = CoreAuthenticationFlow::AuthorizationCode;
@@ -191,23 +199,27 @@ impl Provider {
         let verifier = PkceCodeVerifier::new(grant.code_verifier);
         let nonce = nonce_for(&PkceCodeChallenge::from_code_verifier_sha256(&verifier));
         let metadata = self.metadata().await?;
-        let client = self.client(&metadata)?;
-        let client = client.set_token_uri(self.token_endpoint(&metadata)?);
-        let client = client.set_redirect_uri(parse_redirect_uri(grant.redirect_uri)?);
+        let client = self
+            .client(&metadata)?
+            .set_token_uri(self.token_endpoint(&metadata)?)
+            .set_redirect_uri(parse_redirect_uri(grant.redirect_uri)?);
         let request = client.exchange_code(AuthorizationCode::new(grant.code));
         let tokens = request
             .set_pkce_verifier(verifier)
             .request_async(&metadata.http)
-            .await;
-        let tokens = tokens.map_err(|error| self.request_error(error))?;
+            .await
+            .map_err(|error| self.request_error(error))?;
         self.claims(&metadata, &tokens, Some(&nonce)).await
     }
 
     /// Starts the device flow.
     pub(super) async fn start_device(&self) -> Result<DeviceLogin, LoginError> {
         let metadata = self.metadata().await?;
-        let endpoint = metadata.endpoints.device_authorization_endpoint.clone();
-        let endpoint = endpoint.ok_or_else(|| self.unsupported("device_authorization_endpoint"))?;
+        let endpoint = metadata
+            .endpoints
+            .device_authorization_endpoint
+            .clone()
+            .ok_or_else(|| self.unsupported("device_authorization_endpoint"))?;
         let client = self
             .client(&metadata)?
             .set_device_authorization_url(endpoint);
@@ -233,8 +245,9 @@ impl Provider {
     pub(super) async fn poll_device(&self, device_code: String) -> Result<DevicePoll, LoginError> {
         const INTERVAL: Duration = Duration::from_secs(5);
         let metadata = self.metadata().await?;
-        let client = self.client(&metadata)?;
-        let client = client.set_token_uri(self.token_endpoint(&metadata)?);
+        let client = self
+            .client(&metadata)?
+            .set_token_uri(self.token_endpoint(&metadata)?);
         // Only the code is sent to the provider.
         let started = json!({
             "device_code": device_code,
@@ -243,8 +256,8 @@ impl Provider {
             "expires_in": 60,
             "interval": INTERVAL.as_secs(),
         });
-        let started = CoreDeviceAuthorizationResponse::deserialize(started);
-        let started = started.map_err(|error| LoginError::Request(error.to_string()))?;
+        let started = CoreDeviceAuthorizationResponse::deserialize(started)
+            .map_err(|error| LoginError::Request(error.to_string()))?;
         // The crate polls in a loop, but it is the client that waits. So its first pause ends the call.
         let (pause, mut pauses) = mpsc::channel(1);
         let sleep = move |interval: Duration| {
@@ -275,8 +288,9 @@ impl Provider {
             let cause = untrusted_message(cause);
             LoginError::Rejected(format!("invalid ID token for provider {name}: {cause}"))
         };
-        let parsed = id_token.parse::<CoreIdToken>();
-        let parsed = parsed.map_err(|error| invalid(&error.to_string()))?;
+        let parsed = id_token
+            .parse::<CoreIdToken>()
+            .map_err(|error| invalid(&error.to_string()))?;
         let check = |metadata: &Metadata| {
             let verifier = CoreIdTokenVerifier::new_public_client(
                 ClientId::new(self.config.audience.clone()),
@@ -323,8 +337,9 @@ impl Provider {
         tokens: &CoreTokenResponse,
         nonce: Option<&Nonce>,
     ) -> Result<Value, LoginError> {
-        let id_token = tokens.id_token();
-        let id_token = id_token.ok_or_else(|| self.failure(&"its response has no ID token"))?;
+        let id_token = tokens
+            .id_token()
+            .ok_or_else(|| self.failure(&"its response has no ID token"))?;
         let claims = self.verify(&id_token.to_string(), nonce).await?;
         let Some(endpoint) = &metadata.endpoints.userinfo_endpoint else {
             return Ok(claims);
@@ -333,8 +348,12 @@ impl Provider {
             return Ok(claims);
         }
         let token = tokens.access_token().secret();
-        let info = metadata.http.0.get(endpoint, Some(token)).await;
-        let mut info: Map<String, Value> = info.map_err(|error| self.failure(&error))?;
+        let mut info: Map<String, Value> = metadata
+            .http
+            .0
+            .get(endpoint, Some(token))
+            .await
+            .map_err(|error| self.failure(&error))?;
         if info.get("sub") != claims.get("sub") {
             return Err(self.failure(&"its UserInfo response is for another user"));
         }

@@ -57,8 +57,9 @@ pub(super) async fn issue(
             new
         }
     };
-    let jwt = keys.issue_login(&user, id, now);
-    let jwt = jwt.map_err(|error| Problem::unavailable(error.to_string()))?;
+    let jwt = keys
+        .issue_login(&user, id, now)
+        .map_err(|error| Problem::unavailable(error.to_string()))?;
     let record = TokenRecord {
         id: id.to_string(),
         kind: TokenKind::User.to_string(),
@@ -149,8 +150,10 @@ fn check_quota(
     ),
 )]
 pub(crate) async fn log_out(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    let id = request.principal.token_id();
-    let id = id.filter(|id| LoginId::parse(id).is_some());
+    let id = request
+        .principal
+        .token_id()
+        .filter(|id| LoginId::parse(id).is_some());
     if let Some(id) = id {
         note::kind(EventKind::Logout);
         let mut retries = 0..MAX_CONFLICT_RETRIES;

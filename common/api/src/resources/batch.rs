@@ -165,11 +165,15 @@ fn commit_response(
     batch: &ParsedBatch,
     written: &[CommittedWrite],
 ) -> Response {
-    let revision = written.iter().map(|write| write.revision).max();
-    let revision = revision.unwrap_or_else(|| request.api.store.view().revision());
-    let documents = batch.result_indexes().zip(written);
-    let documents =
-        documents.map(|(index, write)| AppliedDocument::new(index, &write.key, write.outcome));
+    let revision = written
+        .iter()
+        .map(|write| write.revision)
+        .max()
+        .unwrap_or_else(|| request.api.store.view().revision());
+    let documents = batch
+        .result_indexes()
+        .zip(written)
+        .map(|(index, write)| AppliedDocument::new(index, &write.key, write.outcome));
     respond(batch, revision, documents.collect())
 }
 
@@ -186,8 +190,7 @@ fn dry_run_documents(
             .can_read(resource)
             .then(|| redact::universal(resource, redaction))
     };
-    let documents = batch.result_indexes().zip(results);
-    let documents = documents.map(|(index, result)| {
+    let documents = batch.result_indexes().zip(results).map(|(index, result)| {
         let before = result.before.as_deref().and_then(to_json);
         let after = result.after.as_ref().and_then(to_json);
         AppliedDocument::new(index, &result.key, result.outcome).with_contents(before, after)

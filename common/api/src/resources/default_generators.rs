@@ -26,8 +26,8 @@ pub fn create(view: &View, mode: &Mode) -> Option<Proposal> {
     if view.metadata_value(CREATED_KEY).is_some() || services.next().is_none() {
         return None;
     }
-    let missing = HostnameGenerator::defaults(mode);
-    let missing = missing.filter(|generator| view.get(&generator.key).is_none());
+    let missing =
+        HostnameGenerator::defaults(mode).filter(|generator| view.get(&generator.key).is_none());
     Some(Proposal {
         changes: missing.map(system_change::create).collect(),
         metadata: [(CREATED_KEY.to_owned(), Some(Bytes::from_static(b"1")))].into(),

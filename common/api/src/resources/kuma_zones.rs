@@ -49,8 +49,9 @@ pub(crate) async fn warnings(
     let check = move || {
         let mut warnings = Vec::new();
         for (mesh, written) in &meshes {
-            let stored = context(&view, mesh).map(Arc::as_ref);
-            let stored = stored.filter(|stored| !written.contains_key(&stored.key));
+            let stored = context(&view, mesh)
+                .map(Arc::as_ref)
+                .filter(|stored| !written.contains_key(&stored.key));
             let written_context = written
                 .values()
                 .filter(|resource| CONTEXT_KINDS.contains(&resource.key.kind.as_str()));

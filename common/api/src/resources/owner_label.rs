@@ -252,8 +252,9 @@ pub(crate) fn record_changes(
             (stored.and_then(|stored| owner_of(&stored.labels)) != Some(owner)).then_some(owner)
         })
         .collect();
-    let pruning = batch_owner.filter(|owner| owner.prune);
-    let pruning = pruning.map(|owner| owner.name.as_str());
+    let pruning = batch_owner
+        .filter(|owner| owner.prune)
+        .map(|owner| owner.name.as_str());
     let owners: BTreeSet<_> = gaining.iter().copied().chain(pruning).collect();
     let changes = owners.into_iter().map(|owner| {
         let key = record_key(owner);

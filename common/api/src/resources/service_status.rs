@@ -43,15 +43,19 @@ pub(crate) fn add_generated_hostnames(view: &View, mode: &Mode, list: &mut Hostn
         let provider = format!("{} {}", service.key.kind, service.key.name);
         let meshes = vec![service.key.mesh.clone()];
         let spec: Value = serde_json::from_slice(&service.spec).unwrap_or_default();
-        let ports = spec["ports"].as_array().into_iter().flatten();
-        let ports = ports.chain([&spec["match"]]).filter_map(|port| {
-            Some(HostnamePort {
-                port: port["port"].as_u64()?.try_into().ok()?,
-                provider: provider.clone(),
-                meshes: meshes.clone(),
-                cross_mesh: false,
-            })
-        });
+        let ports = spec["ports"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain([&spec["match"]])
+            .filter_map(|port| {
+                Some(HostnamePort {
+                    port: port["port"].as_u64()?.try_into().ok()?,
+                    provider: provider.clone(),
+                    meshes: meshes.clone(),
+                    cross_mesh: false,
+                })
+            });
         let lease = service_lease_name(service).unwrap_or_default();
         let mut names = hostnames
             .hostnames(service)
@@ -159,13 +163,10 @@ impl<'a> ServiceStatuses<'a> {
     fn add_members(&self, service: &Resource, status: &mut Value) {
         let spec = decode_multi_zone_service(service).unwrap_or_default();
         let mesh = &service.key.mesh;
-        let members = self.view.list_in(MeshService::DESCRIPTOR.name, mesh);
-        let members = members.filter(|member| spec.selector.selects(&member.labels));
-        let members = members.map(|member| {
+        let members: Vec<_> = self.view.list_in(MeshService::DESCRIPTOR.name, mesh).filter(|member| spec.selector.selects(&member.labels)).map(|member| {
             let [zone, namespace] = [label::ZONE, label::NAMESPACE].map(|key| member.label(key).unwrap_or_default());
             json!({ "name": member.display_name(), "namespace": namespace, "zone": zone, "mesh": mesh })
-        });
-        let members: Vec<_> = members.collect();
+        }).collect();
         let (is_met, reason) = match members.len() {
             0 => (false, "NoMatchesFound"),
             _ => (true, "MatchesFound"),

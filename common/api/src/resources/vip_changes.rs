@@ -61,15 +61,18 @@ impl HostnameTracker {
     ) -> (Vec<Change>, Option<Timestamp>) {
         self.update(view);
         let plan = self.tracker.plan(allocator, now, demand);
-        let changes = plan.changes.into_iter().take(MAX_CHANGES);
-        let changes = changes.filter_map(|(address, lease)| {
-            let key = VipLeases::key(address);
-            let stored = view.get(&key).map(|resource| &**resource);
-            match lease {
-                Some(lease) => system_change::copy(lease.to_resource(address), stored),
-                None => stored.map(system_change::remove),
-            }
-        });
+        let changes = plan
+            .changes
+            .into_iter()
+            .take(MAX_CHANGES)
+            .filter_map(|(address, lease)| {
+                let key = VipLeases::key(address);
+                let stored = view.get(&key).map(|resource| &**resource);
+                match lease {
+                    Some(lease) => system_change::copy(lease.to_resource(address), stored),
+                    None => stored.map(system_change::remove),
+                }
+            });
         (changes.collect(), plan.requeue_at)
     }
 

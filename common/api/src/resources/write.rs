@@ -443,8 +443,11 @@ fn committed_writes(
     committed: &Committed,
 ) -> Vec<CommittedWrite> {
     let written = intents.iter().enumerate().map(|(index, intent)| {
-        let outcome = committed.outcomes.get(index).copied();
-        let outcome = outcome.unwrap_or(Outcome::Unchanged);
+        let outcome = committed
+            .outcomes
+            .get(index)
+            .copied()
+            .unwrap_or(Outcome::Unchanged);
         let stored = before.get(intent.key());
         CommittedWrite {
             key: intent.key().clone(),

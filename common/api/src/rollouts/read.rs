@@ -254,20 +254,23 @@ pub(super) async fn changes(
     let status = RolloutReader::new(&request, zones).get(&view, &name)?;
     let permissions = request.permissions();
     let redaction = authz::redaction_mode(&permissions);
-    let documents = documents(&view, &name).unwrap_or_default().into_iter();
-    let documents = documents.enumerate().map(|(index, mut document)| {
-        let key = &document.key;
-        if status.from_global {
-            document.stable = view.get(key).map(|stored| Content::from(&**stored));
-        }
-        let to_json = |version: &Option<Content>| {
-            let resource = version.as_ref()?.to_resource(key);
-            (Staging::of(key) == Some(Staging::Staged) && permissions.can_read(&resource))
-                .then(|| redact::universal(&resource, redaction))
-        };
-        AppliedDocument::new(index, key, document.outcome())
-            .with_contents(to_json(&document.stable), to_json(&document.candidate))
-    });
+    let documents = documents(&view, &name)
+        .unwrap_or_default()
+        .into_iter()
+        .enumerate()
+        .map(|(index, mut document)| {
+            let key = &document.key;
+            if status.from_global {
+                document.stable = view.get(key).map(|stored| Content::from(&**stored));
+            }
+            let to_json = |version: &Option<Content>| {
+                let resource = version.as_ref()?.to_resource(key);
+                (Staging::of(key) == Some(Staging::Staged) && permissions.can_read(&resource))
+                    .then(|| redact::universal(&resource, redaction))
+            };
+            AppliedDocument::new(index, key, document.outcome())
+                .with_contents(to_json(&document.stable), to_json(&document.candidate))
+        });
     let body = AppliedBatch {
         revision: view.revision(),
         documents: documents.collect(),

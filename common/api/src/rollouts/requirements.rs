@@ -73,10 +73,11 @@ impl<'a> Strategies<'a> {
         documents: &[Document],
         principal: &Principal,
     ) -> Result<&'a str, Problem> {
-        let required = documents
+        let required: Vec<_> = documents
             .iter()
-            .map(|document| (&document.key, self.required_for(&document.key)));
-        let required: Vec<_> = required.filter(|(_, names)| !names.is_empty()).collect();
+            .map(|document| (&document.key, self.required_for(&document.key)))
+            .filter(|(_, names)| !names.is_empty())
+            .collect();
         let unmet = |name| required.iter().find(|(_, names)| !names.contains(&name));
         let of_first = required
             .iter()

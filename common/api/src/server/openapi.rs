@@ -161,8 +161,8 @@ fn shared_components(mut components: Components) -> Components {
     let path = [
         ("mesh", "Name of the mesh."),
         ("name", "Name of the resource."),
-    ];
-    let path = path.map(|(name, description)| {
+    ]
+    .map(|(name, description)| {
         let parameter = ParameterBuilder::new()
             .name(name)
             .parameter_in(ParameterIn::Path)

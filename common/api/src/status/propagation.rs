@@ -307,8 +307,9 @@ fn is_updated_ca(view: &View, resource: &Resource) -> bool {
     {
         return false;
     }
-    let mesh = view.get(&ResourceKey::of::<Mesh>("", &key.mesh));
-    let mesh = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok());
+    let mesh = view
+        .get(&ResourceKey::of::<Mesh>("", &key.mesh))
+        .and_then(|mesh| mesh.decode::<Mesh>().ok());
     let backend = mesh.as_ref().and_then(mesh_ca::enabled_backend);
     backend.is_some_and(|backend| mesh_ca::referenced_secrets(&key.mesh, backend).contains(key))
 }

@@ -104,8 +104,10 @@ async fn find_usage(api: &Api, key: &ResourceKey) -> Option<(TokenFamily, u64, S
     view.get(key)?;
     let usage = if family.is_user() {
         let tokens = token_records::unexpired_tokens(&view, &api.keys.load(), Timestamp::now());
-        let tokens = tokens.iter().filter(|token| !token.revoked);
-        let tokens = tokens.filter(|token| token.family() == family && token.key == Some(serial));
+        let tokens = tokens
+            .iter()
+            .filter(|token| !token.revoked)
+            .filter(|token| token.family() == family && token.key == Some(serial));
         let users: BTreeSet<_> = tokens.map(|token| format!("user {}", token.name)).collect();
         SigningKeyUsage {
             users: users.into_iter().collect(),

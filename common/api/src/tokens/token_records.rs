@@ -209,8 +209,9 @@ mod tests {
     #[tokio::test]
     async fn dataplane_tokens_are_evicted_before_user_and_zone_tokens() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-        let store = store.unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None)
+            .await
+            .unwrap();
         let now = Timestamp::UNIX_EPOCH;
         let token = |kind: &str, number: usize, expires: i64| TokenRecord {
             id: number.to_string(),
@@ -221,8 +222,10 @@ mod tests {
             ..TokenRecord::default()
         };
         let pods = (2..MAX_RECORDS).map(|number| token("dataplane", number, 1_000));
-        let changes = pods.chain([token("user", 0, 10), token("zone", 1, 10)]);
-        let changes = changes.map(|token| to_change(&token)).collect();
+        let changes = pods
+            .chain([token("user", 0, 10), token("zone", 1, 10)])
+            .map(|token| to_change(&token))
+            .collect();
         let proposal = Proposal {
             changes,
             ..Proposal::default()

@@ -139,12 +139,12 @@ async fn inspect_matches_recorded_kuma_responses() {
                 {
                     continue;
                 }
-                let actual = actual["items"]
+                let actual: Vec<_> = actual["items"]
                     .as_array()
                     .unwrap()
                     .iter()
-                    .map(stable_fields);
-                let actual: Vec<_> = actual.collect();
+                    .map(stable_fields)
+                    .collect();
                 assert!(
                     actual.contains(&stable_fields(item)),
                     "{path}: {:#}\n{actual:#?}",
@@ -389,8 +389,8 @@ async fn sidecar_policies_use_kuma_attachment_points() {
         ),
         ("outbound 127.0.0.1:10001 backend", "RateLimit 1, Timeout 1"),
         ("service backend backend", "Retry 1"),
-    ];
-    let expected = expected.map(|(point, policies)| (point.to_owned(), policies.to_owned()));
+    ]
+    .map(|(point, policies)| (point.to_owned(), policies.to_owned()));
     assert_eq!(items.collect::<Vec<_>>(), expected, "{body:#}");
 
     let dataplanes = fixture

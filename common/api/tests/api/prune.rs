@@ -62,9 +62,9 @@ fn outcomes(response: &TestResponse) -> Vec<String> {
 /// Returns `NAME OWNER` for each stored route.
 fn routes(fixture: &Fixture) -> Vec<String> {
     let view = fixture.api.store.view();
-    let routes = view.list("HTTPRoute");
-    let routes =
-        routes.map(|route| format!("{} {}", route.key.name, route.label(OWNER).unwrap_or("-")));
+    let routes = view
+        .list("HTTPRoute")
+        .map(|route| format!("{} {}", route.key.name, route.label(OWNER).unwrap_or("-")));
     routes.collect()
 }
 

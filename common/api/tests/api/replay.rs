@@ -137,8 +137,8 @@ fn compare(context: &str, recorded: &Value, actual: &Value) {
                 .iter()
                 .find(|candidate| {
                     candidate["name"] == item["name"] && candidate["mesh"] == item["mesh"]
-                });
-            let found = found.unwrap_or_else(|| panic!("{context}: no {}", item["name"]));
+                })
+                .unwrap_or_else(|| panic!("{context}: no {}", item["name"]));
             assert_eq!(
                 without_timestamps(item),
                 without_timestamps(found),

@@ -125,11 +125,11 @@ impl AccessPolicy {
 
     fn add_binding(&mut self, name: Arc<str>, spec: AccessRoleBinding) {
         let scope = Arc::new(spec.scope);
-        let grants = spec
+        let grants: Arc<[Grant]> = spec
             .roles
             .iter()
-            .flat_map(|role| self.grants_of_role(role, &name, &scope));
-        let grants: Arc<[Grant]> = grants.collect();
+            .flat_map(|role| self.grants_of_role(role, &name, &scope))
+            .collect();
         let mut missing_roles = spec.roles;
         missing_roles.retain(|role| !self.roles.contains_key(role.as_str()));
         let has_subjects = !spec.subjects.is_empty();
@@ -195,8 +195,7 @@ impl AccessPolicy {
     /// Returns a namespace that a role or binding helps to divide by hostnames, and the two bindings that share it.
     /// An edge policy can name any route of its namespace, so hostnames would not separate those teams.
     pub fn divided_namespace(&self, key: &ResourceKey) -> Option<(&str, [&str; 2])> {
-        let policies =
-            kind_set(|kind| torii_resource::edge::policy_kind(kind.descriptor.name).is_some());
+        let policies = kind_set(|kind| edge::policy_kind(kind.descriptor.name).is_some());
         let routes = kind_set(|kind| kind.descriptor.name.ends_with("Route"));
         let grants = || {
             self.bindings

@@ -41,15 +41,14 @@ pub(super) fn is_met(qualifiers: &[AccessQualifier], target: &Target<'_>) -> boo
         return is_met_by_policy(qualifiers, spec);
     }
     qualifiers.any(|qualifier| {
-        let lists = [
+        let mut lists = [
             (&qualifier.sources, &spec["sources"]),
             (&qualifier.destinations, &spec["destinations"]),
             (&qualifier.selectors, &spec["selectors"]),
-        ];
-        let mut lists = lists
-            .into_iter()
-            .filter_map(|(condition, list)| Some((condition.as_ref()?, list)))
-            .peekable();
+        ]
+        .into_iter()
+        .filter_map(|(condition, list)| Some((condition.as_ref()?, list)))
+        .peekable();
         lists.peek().is_some() && lists.all(|(condition, list)| selectors_match(condition, list))
     })
 }

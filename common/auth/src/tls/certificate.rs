@@ -42,8 +42,10 @@ impl CertificateInfo {
         let (_, parsed) = X509Certificate::from_der(certificate)
             .map_err(|error| parse_error(error.to_string()))?;
         let name = |distinguished_name: &X509Name<'_>| {
-            let name = distinguished_name.iter_common_name().next();
-            let name = name.and_then(|name| name.as_str().ok());
+            let name = distinguished_name
+                .iter_common_name()
+                .next()
+                .and_then(|name| name.as_str().ok());
             name.unwrap_or_default().to_owned()
         };
         let mut info = Self {

@@ -73,8 +73,9 @@ impl CertificateFiles {
     /// Returns the current chain as PEM. Unlike its file, that never contains the key.
     pub fn chain_pem(&self) -> String {
         let certified = self.certificate.certified();
-        let chain = certified.cert.iter();
-        let chain: Vec<_> = chain
+        let chain: Vec<_> = certified
+            .cert
+            .iter()
             .map(|der| Pem::new("CERTIFICATE", der.to_vec()))
             .collect();
         pem::encode_many_config(&chain, EncodeConfig::new().set_line_ending(LineEnding::LF))

@@ -247,8 +247,9 @@ mod tests {
     fn successors_differ_only_in_time_and_end_with_original() {
         let mut secrets = keys();
         let ring = KeyRing::from_resources(&secrets);
-        let original = ring.issue(&ZoneClaims::control_plane("east"), at(5), LIFETIME);
-        let original = original.unwrap();
+        let original = ring
+            .issue(&ZoneClaims::control_plane("east"), at(5), LIFETIME)
+            .unwrap();
         let without_times = |token: &str| {
             let mut claims = raw_claims(token).unwrap();
             claims.retain(|name, _| name != "iat" && name != "exp");
@@ -393,8 +394,9 @@ mod tests {
         let ring = KeyRing::from_resources(&keys());
         let old = ring.issue(&proxy_claims(), at(5), LIFETIME).unwrap();
         let new = ring.issue(&proxy_claims(), at(405), LIFETIME).unwrap();
-        let last = ring.issue_without_renewal(&proxy_claims(), at(5), LIFETIME);
-        let last = last.unwrap();
+        let last = ring
+            .issue_without_renewal(&proxy_claims(), at(5), LIFETIME)
+            .unwrap();
         let retry_delay = Duration::from_secs(20);
         for (in_use, current, second, expected) in [
             (&old, &old, 10, Wait(MAX_WAIT)),

@@ -156,8 +156,10 @@ impl ContextFile {
         };
         let text = serde_saphyr::to_string(self)
             .map_err(|error| write_error(io::Error::other(error.to_string())))?;
-        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-        let dir = dir.unwrap_or_else(|| Path::new("."));
+        let dir = path
+            .parent()
+            .filter(|dir| !dir.as_os_str().is_empty())
+            .unwrap_or_else(|| Path::new("."));
         fs::create_dir_all(dir).map_err(write_error)?;
         // `NamedTempFile` uses mode 0600.
         let mut file = tempfile::NamedTempFile::new_in(dir).map_err(write_error)?;

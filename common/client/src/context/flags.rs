@@ -149,9 +149,10 @@ impl ConnectionFlags {
 /// Returns the directory in which the CLI remembers the node that answered, under `$XDG_CACHE_HOME`
 /// or `~/.cache`. `None` if the user has no home directory.
 pub fn node_cache_dir() -> Option<PathBuf> {
-    let cache_home = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache_home = cache_home.filter(|path| path.is_absolute());
-    let cache_home = cache_home.or_else(|| Some(env::home_dir()?.join(".cache")))?;
+    let cache_home = env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute())
+        .or_else(|| Some(env::home_dir()?.join(".cache")))?;
     Some(cache_home.join("torii").join("nodes"))
 }
 

@@ -143,8 +143,10 @@ impl ContextFile {
             path: path.to_owned(),
             source,
         };
-        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-        let dir = dir.unwrap_or_else(|| Path::new("."));
+        let dir = path
+            .parent()
+            .filter(|dir| !dir.as_os_str().is_empty())
+            .unwrap_or_else(|| Path::new("."));
         fs::create_dir_all(dir).map_err(write_error)?;
         // Zones that start at the same time add their contexts concurrently.
         let lock = File::open(dir).map_err(write_error)?;

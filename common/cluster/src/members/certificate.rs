@@ -179,12 +179,12 @@ impl Members {
         }
         let reissue = || -> Result<(), String> {
             let node_dir = NodeDir::read(dir).map_err(|error| error.to_string())?;
-            let request = CertificateRequest::for_key(&node_dir.key_pem.0);
-            let request = request.map_err(|error| error.to_string())?;
+            let request = CertificateRequest::for_key(&node_dir.key_pem.0)
+                .map_err(|error| error.to_string())?;
             let names = next_sans(&info, self.sans());
-            let certificate =
-                self.sign_certificate_request(&request.request_pem, &info.common_name, &names);
-            let certificate = certificate.map_err(|error| error.to_string())?;
+            let certificate = self
+                .sign_certificate_request(&request.request_pem, &info.common_name, &names)
+                .map_err(|error| error.to_string())?;
             let installed = self.install_certificate(&certificate, &node_dir.key_pem.0, dir);
             installed.map_err(|error| error.to_string())
         };
@@ -285,8 +285,9 @@ mod tests {
         let store = Store::open(
             StoreConfig::single("n1", temp_dir.path().join("store")),
             None,
-        );
-        let store = store.await.unwrap();
+        )
+        .await
+        .unwrap();
         let (members, presented) = member(&node_dir, &store);
         members.reissue_if_invalid(&path);
         assert!(presented.info().not_after > clock::now().as_second());
@@ -305,8 +306,9 @@ mod tests {
         let store = Store::open(
             StoreConfig::single(name, temp_dir.path().join("store")),
             None,
-        );
-        let store = store.await.unwrap();
+        )
+        .await
+        .unwrap();
         let key = ResourceKey::of::<GlobalSecret>("", CA_KEY);
         let secrets = node_dir.bootstrap_secrets.as_ref().unwrap();
         let proposal = Proposal {

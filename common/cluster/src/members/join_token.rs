@@ -47,7 +47,7 @@ impl Members {
             .max()
             .unwrap_or(local_applied);
         let mut round_trips = raft_timing(&self.store).round_trip_ms;
-        let members = membership
+        let mut members: Vec<MemberInfo> = membership
             .nodes
             .iter()
             .zip(applied)
@@ -59,8 +59,8 @@ impl Members {
                 reachable: applied.is_some(),
                 lag: applied.map(|applied| newest.saturating_sub(applied)),
                 round_trip_ms: round_trips.remove(&node.name),
-            });
-        let mut members: Vec<MemberInfo> = members.collect();
+            })
+            .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         MemberList { members }
     }
@@ -204,8 +204,10 @@ impl Members {
                 ))
             });
         }
-        let secret = view.get(&key).cloned();
-        let secret = secret.and_then(|secret| secret.decode::<GlobalSecret>().ok());
+        let secret = view
+            .get(&key)
+            .cloned()
+            .and_then(|secret| secret.decode::<GlobalSecret>().ok());
         let key = secret.and_then(|Secret { data }| String::from_utf8(data?).ok());
         // Before bootstrap, only the bootstrap secrets hold the key.
         let bootstrap_key = self

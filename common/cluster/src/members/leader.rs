@@ -299,12 +299,12 @@ impl Members {
                 let target = membership
                     .nodes
                     .iter()
-                    .find(|node| voters.contains(&node.id) && available.contains(&node.id));
-                let target = target.ok_or_else(|| {
-                    MembershipError::Unavailable(
-                        "no reachable voter can take over leadership".to_owned(),
-                    )
-                })?;
+                    .find(|node| voters.contains(&node.id) && available.contains(&node.id))
+                    .ok_or_else(|| {
+                        MembershipError::Unavailable(
+                            "no reachable voter can take over leadership".to_owned(),
+                        )
+                    })?;
                 self.transfer_leadership(&membership, target).await?;
                 return Err(MembershipError::NotLeader(Some(to_member(target))));
             }

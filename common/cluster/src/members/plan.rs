@@ -132,8 +132,8 @@ pub(super) fn plan_removal(
     let learners = removed
         .iter()
         .filter(|node| !node.voter)
-        .map(|node| node.id);
-    let learners = learners.collect();
+        .map(|node| node.id)
+        .collect();
     if removed.iter().all(|node| !node.voter) {
         return Ok(Removal {
             voters: None,

@@ -107,8 +107,11 @@ async fn join(members: Members, request: AuthenticatedRequest) -> Result<Respons
     let Identity::JoiningNode { name, address } = &request.identity else {
         return Err(Problem::denied("joining the cluster requires a join token"));
     };
-    let token = request.headers.get(AUTHORIZATION);
-    let token = token.and_then(|value| value.to_str().ok()).and_then(bearer);
+    let token = request
+        .headers
+        .get(AUTHORIZATION)
+        .and_then(|value| value.to_str().ok())
+        .and_then(bearer);
     let token =
         token.ok_or_else(|| Problem::denied("joining the cluster requires a join token"))?;
     let response = members

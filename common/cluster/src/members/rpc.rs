@@ -163,8 +163,10 @@ impl Members {
         let unreachable = |reason: &str| {
             MembershipError::Unavailable(format!("{} is unreachable: {reason}", node.name))
         };
-        let channel = self.dialer.channel(node);
-        let channel = channel.map_err(|error| unreachable(&error.to_string()))?;
+        let channel = self
+            .dialer
+            .channel(node)
+            .map_err(|error| unreachable(&error.to_string()))?;
         let payload = serde_json::to_vec(rpc)
             .map_err(|error| unreachable(&format!("failed to encode request: {error}")))?;
         let mut client = MemberPeerClient::new(channel);

@@ -62,8 +62,11 @@ impl Members {
 fn check_uniform(leader: u32, supported: &[(&str, u32)]) -> Result<(), MembershipError> {
     let versions = supported.iter().map(|(_, version)| *version);
     let newest = versions.fold(leader, u32::max);
-    let behind = supported.iter().filter(|(_, version)| *version < newest);
-    let behind: Vec<&str> = behind.map(|(name, _)| *name).collect();
+    let behind: Vec<&str> = supported
+        .iter()
+        .filter(|(_, version)| *version < newest)
+        .map(|(name, _)| *name)
+        .collect();
     if behind.is_empty() {
         return Ok(());
     }

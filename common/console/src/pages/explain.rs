@@ -88,10 +88,9 @@ pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) 
         ("--gateway", gateway),
         ("--zone", &form.zone),
         ("--client-ip", form.client_ip.trim()),
-    ];
-    let flags = flags
-        .into_iter()
-        .chain(form.headers.lines().map(|line| ("--header", line)));
+    ]
+    .into_iter()
+    .chain(form.headers.lines().map(|line| ("--header", line)));
     words.extend(
         flags
             .filter(|(_, value)| !value.is_empty())
@@ -163,8 +162,8 @@ async fn explain(user: &PageRequest, body: &str, zone: &str) -> Result<Explanati
 }
 
 fn request_body(form: &ExplainForm) -> Result<String, ConsoleError> {
-    let request = GatewayRequest::get(form.url.trim());
-    let mut request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
+    let mut request = GatewayRequest::get(form.url.trim())
+        .map_err(|error| ConsoleError::bad_request(error.to_string()))?;
     if !form.method.is_empty() {
         request.method.clone_from(&form.method);
     }

@@ -55,8 +55,9 @@ pub(super) async fn marks(request: &PageRequest, latest: u64) -> Vec<RevisionMar
         return Vec::new();
     }
     // The status pages must also open while the audit log cannot be read.
-    let records = audit(request, latest.saturating_sub(MAX_REVISIONS_READ), latest).await;
-    let mut records = records.unwrap_or_default();
+    let mut records = audit(request, latest.saturating_sub(MAX_REVISIONS_READ), latest)
+        .await
+        .unwrap_or_default();
     records.retain(is_by_user);
     let now = Timestamp::now();
     let marks = records.iter().skip(records.len().saturating_sub(MAX_MARKS));

@@ -219,8 +219,9 @@ fn certificates(request: &PageRequest, config: &ProxyConfig) -> Markup {
 
 /// Returns the issuer and the expiry of the first certificate in an SDS resource.
 fn certificate(secret: &Value) -> Option<(String, Timestamp)> {
-    let source = secret.pointer("/tlsCertificate/certificateChain");
-    let source = source.or_else(|| secret.pointer("/validationContext/trustedCa"))?;
+    let source = secret
+        .pointer("/tlsCertificate/certificateChain")
+        .or_else(|| secret.pointer("/validationContext/trustedCa"))?;
     let pem = match source["inlineString"].as_str() {
         Some(text) => text.as_bytes().to_vec(),
         None => STANDARD.decode(source["inlineBytes"].as_str()?).ok()?,

@@ -62,8 +62,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         problems.retain(|problem| problem.involves(&key));
         problems
     };
-    let parsed = from_text(&stored.yaml, "", &ReadOptions::default()).ok();
-    let parsed = parsed
+    let parsed = from_text(&stored.yaml, "", &ReadOptions::default())
+        .ok()
         .and_then(|mut documents| documents.pop())
         .map(|document| document.resource);
     let origin = parsed

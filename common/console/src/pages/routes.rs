@@ -305,8 +305,13 @@ pub(super) fn diagram(
                 let y = center_of(&|other| std::ptr::eq(other, route));
                 parts.push(connect(flow(is_active(route)), 1, host_y, y));
                 let effects = route.policies.iter().map(|policy| policy.effect.as_str());
-                let effects = route.response.as_deref().into_iter().chain(effects);
-                let effects = effects.collect::<Vec<_>>().join(" · ");
+                let effects = route
+                    .response
+                    .as_deref()
+                    .into_iter()
+                    .chain(effects)
+                    .collect::<Vec<_>>()
+                    .join(" · ");
                 let failure = traffic::error_note(counters.route(route));
                 let ((tone, label), names) = states.worst(route, zones);
                 let (class, detail) = match (&route.shadowed, failure) {

@@ -85,11 +85,12 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let report = traffic::read(&request, &[("zone", &zone.name), ("history", "true")]).await?;
     let marks = super::history::marks(&request, status.revision).await;
     let search = request.parameter("q");
-    let proxies = zone
+    let proxies: Vec<_> = zone
         .proxies
         .iter()
-        .filter(|proxy| proxy.id.contains(&search));
-    let proxies: Vec<_> = proxies.map(|proxy| (zone.name.as_str(), proxy)).collect();
+        .filter(|proxy| proxy.id.contains(&search))
+        .map(|proxy| (zone.name.as_str(), proxy))
+        .collect();
     let body = html! {
         (staleness(&status, zone))
         (widgets::problems(&request, &Vec::from_iter(status.problems.iter().filter(|problem| problem.zone == zone.name))))

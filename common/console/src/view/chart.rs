@@ -33,13 +33,16 @@ pub(crate) fn area(
     let step = WIDTH / values.len().max(1) as f64;
     let scale = (HEIGHT - 8.0) / peak.max(series.min_top);
     // Each value is drawn in the middle of its step.
-    let points = values.iter().enumerate().map(|(index, value)| {
-        Some((
-            (index as f64 + 0.5) * step,
-            HEIGHT - 1.0 - (*value)? * scale,
-        ))
-    });
-    let points: Vec<_> = points.collect();
+    let points: Vec<_> = values
+        .iter()
+        .enumerate()
+        .map(|(index, value)| {
+            Some((
+                (index as f64 + 0.5) * step,
+                HEIGHT - 1.0 - (*value)? * scale,
+            ))
+        })
+        .collect();
     let seconds = values.len() as u64 * step_seconds;
     let start = if seconds < 120 {
         format!("{seconds} s ago")

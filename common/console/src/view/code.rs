@@ -22,8 +22,9 @@ fn line(text: &str) -> Markup {
     let key = rest
         .split_once(": ")
         .map(|(key, _)| key)
-        .or_else(|| rest.strip_suffix(':'));
-    let key = key.filter(|key| !key.contains(' ')).unwrap_or_default();
+        .or_else(|| rest.strip_suffix(':'))
+        .filter(|key| !key.contains(' '))
+        .unwrap_or_default();
     html! { (indent) @if !key.is_empty() { span.key { (key) } } (rest[key.len()..]) }
 }
 

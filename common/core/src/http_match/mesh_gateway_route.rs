@@ -12,8 +12,10 @@ impl From<&Match> for HttpMatch {
     /// A match without a path is the prefix `/`, so its other conditions determine its precedence
     /// (gateway-xds §3.3). The values are not validated.
     fn from(spec: &Match) -> Self {
-        let path = spec.path.as_ref();
-        let path = path.map_or((PathType::Prefix, ""), |path| (path.r#match(), &path.value));
+        let path = spec
+            .path
+            .as_ref()
+            .map_or((PathType::Prefix, ""), |path| (path.r#match(), &path.value));
         let headers = spec.headers.iter().map(|header| HeaderMatch {
             name: header.name.clone(),
             value: match header.r#match() {

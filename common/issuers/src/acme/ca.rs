@@ -233,8 +233,8 @@ impl instant_acme::HttpClient for Ca {
             let Ok(body) = body.collect().await;
             let response = ca
                 .exchange(Request::from_parts(head, body.to_bytes().to_vec()))
-                .await;
-            let response = response.map_err(|error| Error::Other(Box::new(error)))?;
+                .await
+                .map_err(|error| Error::Other(Box::new(error)))?;
             Ok(response.map(Full::<Bytes>::from).into())
         })
     }

@@ -132,13 +132,15 @@ fn generate(view: &View, mode: &Mode) -> Generated {
     let (generated, of_users): (Vec<_>, Vec<_>) =
         certificates.partition(|(_, resource)| resource.label(MANAGED_BY) == Some(GENERATED));
     let taken_names: BTreeSet<_> = of_users.iter().map(|(meta, _)| &meta.name).collect();
-    let taken_secrets = of_users.iter().filter_map(|(meta, resource)| {
-        Some(secret_key(
-            &meta.name.namespace,
-            &ACMECertificate::decode(&resource.spec).ok()?,
-        ))
-    });
-    let taken_secrets: BTreeSet<_> = taken_secrets.collect();
+    let taken_secrets: BTreeSet<_> = of_users
+        .iter()
+        .filter_map(|(meta, resource)| {
+            Some(secret_key(
+                &meta.name.namespace,
+                &ACMECertificate::decode(&resource.spec).ok()?,
+            ))
+        })
+        .collect();
 
     let mut wanted = Certificates::new();
     let mut blocked = Vec::new();

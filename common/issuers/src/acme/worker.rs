@@ -192,9 +192,8 @@ impl Worker {
             .spec
             .external_account
             .as_ref()
-            .zip(references.mac_key.as_ref());
-        let external =
-            external.map(|(account, key)| ExternalAccountKey::new(account.key_id.clone(), key));
+            .zip(references.mac_key.as_ref())
+            .map(|(account, key)| ExternalAccountKey::new(account.key_id.clone(), key));
         let account = self
             .ca(references)?
             .register(external, self.job.spec.contact.as_deref())

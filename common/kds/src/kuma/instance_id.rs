@@ -31,8 +31,8 @@ impl ZoneInstanceId {
     /// # Errors
     /// Fails if a value is not visible ASCII.
     pub fn add_to(&self, metadata: &mut MetadataMap) -> Result<(), InvalidKdsHeader> {
-        let value = AsciiMetadataValue::try_from(self.to_string());
-        let value = value.map_err(|_| InvalidKdsHeader(header::PROCESS))?;
+        let value = AsciiMetadataValue::try_from(self.to_string())
+            .map_err(|_| InvalidKdsHeader(header::PROCESS))?;
         metadata.insert(header::PROCESS, value);
         Ok(())
     }

@@ -62,8 +62,10 @@ impl EntrySet {
         key: &'a WireKey,
     ) -> impl Iterator<Item = &'a Arc<SyncEntry>> {
         let range = (Bound::Excluded(key), Bound::Unbounded);
-        let entries = self.entries.range::<_, WireKey>(range);
-        let entries = entries.map(|(_, entry)| entry);
+        let entries = self
+            .entries
+            .range::<_, WireKey>(range)
+            .map(|(_, entry)| entry);
         entries.filter(|entry| self.is_visible(entry))
     }
 

@@ -350,8 +350,10 @@ impl Sender {
         let Some(newest) = self.newest_checkpoint.clone() else {
             return;
         };
-        let due = self.type_states.iter();
-        let due = due.filter(|(_, state)| state.may_respond());
+        let due = self
+            .type_states
+            .iter()
+            .filter(|(_, state)| state.may_respond());
         let sort_keys: Vec<SortKey> = due.map(|(key, _)| key.clone()).collect();
         for key in &sort_keys {
             if key.0 == MESH_RANK {

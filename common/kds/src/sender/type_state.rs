@@ -226,8 +226,12 @@ impl TypeState {
             // trigger it immediately.
             self.dirty.retain(|_, forced| !*forced);
         }
-        let keys = sent.upserts.iter().map(|entry| entry.key.clone());
-        let keys: Vec<_> = keys.chain(sent.removals).collect();
+        let keys: Vec<_> = sent
+            .upserts
+            .iter()
+            .map(|entry| entry.key.clone())
+            .chain(sent.removals)
+            .collect();
         self.rejected.extend(keys.iter().cloned());
         Some(keys)
     }
@@ -316,8 +320,9 @@ impl TypeState {
         let removed = self
             .sent_versions
             .keys()
-            .filter(|key| self.is_removal_unsent(key));
-        let removed = removed.cloned().collect();
+            .filter(|key| self.is_removal_unsent(key))
+            .cloned()
+            .collect();
         Ok(ResponseDraft {
             entries,
             removed,
@@ -382,8 +387,9 @@ impl TypeState {
             // Everything was sent unless the snapshot was truncated. In that case the rest follows
             // as deltas.
             let last = draft.entries.last().into_iter();
-            let rest = last.flat_map(|last| self.entries.after(&last.key));
-            let rest = rest.map(|entry| (entry.key.clone(), self.sent_version(&entry.key)));
+            let rest = last
+                .flat_map(|last| self.entries.after(&last.key))
+                .map(|entry| (entry.key.clone(), self.sent_version(&entry.key)));
             self.sent_versions = rest.collect();
             let rest = self.sent_versions.keys();
             self.dirty = rest.map(|key| (key.clone(), true)).collect();

@@ -74,10 +74,11 @@ pub fn password_file(text: &str) -> Result<BTreeMap<String, String>, String> {
         let parsed = BCRYPT
             .captures(hash)
             .filter(|found| found[0].len() == hash.len());
-        let cost = parsed.and_then(|found| found[1].parse::<u32>().ok());
-        let cost = cost.ok_or_else(|| {
-            format!("line {number} has no bcrypt hash: create it with `htpasswd -B`")
-        })?;
+        let cost = parsed
+            .and_then(|found| found[1].parse::<u32>().ok())
+            .ok_or_else(|| {
+                format!("line {number} has no bcrypt hash: create it with `htpasswd -B`")
+            })?;
         if !(4..=MAX_BCRYPT_COST).contains(&cost) {
             return Err(format!(
                 "line {number}: the cost must be from 4 to {MAX_BCRYPT_COST}: set it with `htpasswd -B -C 10`"

@@ -60,8 +60,8 @@ pub(super) fn check(
         let place = format!("port {port} of {}", gateway.key);
         let hosts = named_hosts(&listeners);
         for listener in &listeners {
-            let widened = widened_routes(listener, &place);
-            let widened = widened.filter(|warning| is_relevant(&warning.resource));
+            let widened =
+                widened_routes(listener, &place).filter(|warning| is_relevant(&warning.resource));
             warnings.extend(widened.take(MAX_LISTED));
             // The hosts that the listener would serve if no route named them.
             let taken = hosts.iter().filter(|host| {
@@ -116,8 +116,9 @@ fn named_hosts<'a>(listeners: &'a [HttpListener<'a>]) -> Vec<NamedHost<'a>> {
         .iter()
         .filter(|(hostname, _)| listeners.iter().all(|other| other.hostname != **hostname));
     let hosts = added.filter_map(|(hostname, naming)| {
-        let wildcards = hostname.match_indices('.');
-        let wildcards = wildcards.map(|(dot, _)| format!("*{}", &hostname[dot..]));
+        let wildcards = hostname
+            .match_indices('.')
+            .map(|(dot, _)| format!("*{}", &hostname[dot..]));
         let covering = wildcards.filter_map(|wildcard| by_hostname.get(&*wildcard));
         Some(NamedHost {
             hostname,
@@ -183,8 +184,11 @@ impl<'a> HttpListener<'a> {
             let Route::Http(http) = route else {
                 return None;
             };
-            let hostnames = http.hostnames.iter().enumerate();
-            let hostnames = hostnames.filter_map(|(i, name)| Some((i, normalize(name)?)));
+            let hostnames = http
+                .hostnames
+                .iter()
+                .enumerate()
+                .filter_map(|(i, name)| Some((i, normalize(name)?)));
             Some(HostRoute {
                 key,
                 http,

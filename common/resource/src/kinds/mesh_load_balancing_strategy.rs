@@ -317,8 +317,11 @@ impl LocalZoneAffinity {
     /// Returns each tag with its weight.
     pub fn weights(&self) -> impl Iterator<Item = (&str, u64)> {
         let defaults = std::iter::successors(Some(9_u64), |weight| Some(weight.saturating_mul(10)));
-        let weights = self.affinity_tags.iter().rev().zip(defaults);
-        let weights: Vec<_> = weights
+        let weights: Vec<_> = self
+            .affinity_tags
+            .iter()
+            .rev()
+            .zip(defaults)
             .map(|(tag, default)| (&*tag.key, tag.weight.map_or(default, u64::from)))
             .collect();
         weights.into_iter().rev()

@@ -125,8 +125,9 @@ fn render_hostname(conf: &Conf, tags: &Tags) -> Result<GeneratedHostname, Hostna
     let port = render(&conf.port)?;
     let number = port.parse().ok().filter(|port| *port > 0);
     let keys = conf.parameters.iter().map(tag_key);
-    let tags = keys.filter_map(|key| tags.get_key_value(key));
-    let tags = tags.map(|(key, value)| (key.clone(), value.clone()));
+    let tags = keys
+        .filter_map(|key| tags.get_key_value(key))
+        .map(|(key, value)| (key.clone(), value.clone()));
     Ok(GeneratedHostname {
         host,
         port: number.ok_or(HostnameError::Port(port))?,

@@ -54,8 +54,11 @@ pub(super) fn note_ignored_fields(kind: &KindEntry, spec: &mut Value) {
     let ignored = ignored_fields::of_kind(kind.descriptor.name);
     // One TLS option has an effect, which the field's own comment explains.
     for field in ignored.filter(|field| field.reason != NO_TLS_OPTIONS) {
-        let steps = field.path.split('.').skip(kind.has_spec_field().into());
-        let steps = steps.map(|step| format!("/properties/{}", step.replace("[]", "/items")));
+        let steps = field
+            .path
+            .split('.')
+            .skip(kind.has_spec_field().into())
+            .map(|step| format!("/properties/{}", step.replace("[]", "/items")));
         if let Some(schema) = spec.pointer_mut(&steps.collect::<String>()) {
             append(schema, &format!("This field {}.", field.reason));
         }

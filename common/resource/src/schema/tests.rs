@@ -60,8 +60,10 @@ fn assert_structural(schema: &Value) {
         assert!(schema[keyword].is_null(), "{schema}");
     }
     let properties = schema["properties"].as_object().into_iter().flatten();
-    let nested = ["items", "additionalProperties"].map(|keyword| schema.get(keyword));
-    let nested = nested.into_iter().flatten();
+    let nested = ["items", "additionalProperties"]
+        .map(|keyword| schema.get(keyword))
+        .into_iter()
+        .flatten();
     nested
         .chain(properties.map(|(_, schema)| schema))
         .for_each(assert_structural);

@@ -192,9 +192,10 @@ fn check_part<K: TargetRefKind>(fields: &Value, checker: &mut FieldChecker<'_>) 
 fn check_fields(conf: &Value, allowed: &[&str], reason: &str, checker: &mut FieldChecker<'_>) {
     let fields = conf.as_object().into_iter().flatten();
     for (name, value) in fields.filter(|(name, _)| !allowed.contains(&name.as_str())) {
-        let below = allowed.iter();
-        let below = below.filter_map(|path| path.strip_prefix(name.as_str())?.strip_prefix('.'));
-        let below: Vec<_> = below.collect();
+        let below: Vec<_> = allowed
+            .iter()
+            .filter_map(|path| path.strip_prefix(name.as_str())?.strip_prefix('.'))
+            .collect();
         checker.reject_if(below.is_empty(), name, reason);
         if !below.is_empty() {
             check_fields(value, &below, reason, &mut checker.at(name));

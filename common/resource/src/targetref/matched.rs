@@ -50,8 +50,11 @@ impl MatchedPolicies {
     #[must_use]
     pub fn filter(&self, keep: impl Fn(&TargetRefPolicy) -> bool) -> Self {
         let by_kind = self.by_kind.iter().filter_map(|(kind, policies)| {
-            let kept = policies.iter().filter(|policy| keep(policy));
-            let kept: Policies = kept.cloned().collect();
+            let kept: Policies = policies
+                .iter()
+                .filter(|policy| keep(policy))
+                .cloned()
+                .collect();
             (!kept.is_empty()).then_some((*kind, kept))
         });
         Self {
@@ -237,8 +240,10 @@ impl MatchedPolicies {
         backends: impl Iterator<Item = Destination<'b>> + Clone,
         routes: &[Arc<TargetRefPolicy>],
     ) -> (Vec<Layer<'_>>, Vec<Layer<'_>>) {
-        let policies = self.named(kind).iter();
-        let policies = policies.filter(|policy| policy.target.kind != TargetKind::MeshHTTPRoute);
+        let policies = self
+            .named(kind)
+            .iter()
+            .filter(|policy| policy.target.kind != TargetKind::MeshHTTPRoute);
         let (for_all, for_some): (Vec<_>, Vec<_>) = policies
             .flat_map(|policy| Layer::all(policy, &policy.to))
             .filter(names_service)

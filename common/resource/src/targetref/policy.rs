@@ -174,12 +174,14 @@ impl TargetRefPolicy {
     /// Decodes a resource of kind `K`, whose spec has this shape.
     pub(crate) fn decode<K: TargetRefKind>(resource: &Resource, shape: &json_kind::Shape) -> Self {
         let fields = json_kind::parse(&resource.spec);
-        let typed = fields.as_ref().map_err(Clone::clone);
-        let typed = typed.and_then(json_kind::from_value::<K>);
-        let typed = typed.and_then(|spec| match K::unusable_values(&spec) {
-            violations if violations.is_empty() => Ok(spec),
-            violations => Err(violations),
-        });
+        let typed = fields
+            .as_ref()
+            .map_err(Clone::clone)
+            .and_then(json_kind::from_value::<K>)
+            .and_then(|spec| match K::unusable_values(&spec) {
+                violations if violations.is_empty() => Ok(spec),
+                violations => Err(violations),
+            });
         let fields = fields.unwrap_or_default();
         let valid = if typed.is_ok() { &fields } else { &Value::Null };
         let unknown_fields = json_kind::unknown_fields(shape, &fields, "spec");

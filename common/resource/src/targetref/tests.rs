@@ -28,10 +28,13 @@ fn table(policies: &[String]) -> PolicyTable {
 
 /// Returns a MeshTimeout with one `to` item for each pair of a target and a connection timeout.
 fn timeout(name: &str, labels: &str, target: &str, items: &[(&str, &str)]) -> String {
-    let items = items.iter().map(|(target, timeout)| {
-        format!("{{targetRef: {{{target}}}, default: {{connectionTimeout: {timeout}}}}}")
-    });
-    let items = items.collect::<Vec<_>>().join(", ");
+    let items = items
+        .iter()
+        .map(|(target, timeout)| {
+            format!("{{targetRef: {{{target}}}, default: {{connectionTimeout: {timeout}}}}}")
+        })
+        .collect::<Vec<_>>()
+        .join(", ");
     format!(
         "{{type: MeshTimeout, name: {name}, labels: {{{labels}}}, spec: {{targetRef: {{{target}}}, to: [{items}]}}}}"
     )

@@ -75,8 +75,10 @@ impl HealthGate {
                 Signal::Silent => (0, MIN_TIMING_WINDOW),
                 _ => (0, 1),
             };
-            let windows = WINDOWS.map(|window| window.min(self.elapsed.saturating_sub(skipped)));
-            let mut windows = windows.into_iter().filter(|window| *window >= shortest);
+            let mut windows = WINDOWS
+                .map(|window| window.min(self.elapsed.saturating_sub(skipped)))
+                .into_iter()
+                .filter(|window| *window >= shortest);
             let window = windows.find(|window| {
                 let is_raised = match scope.part {
                     Some(_) => has_part_alarm(history, signal, *window, self.parts),

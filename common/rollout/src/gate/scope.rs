@@ -80,10 +80,10 @@ impl Baseline {
     /// Computes the baseline from the counts of each second. Returns `None` if they have no request.
     pub(super) fn new(seconds: &[Vec<&ProxyCounts>], has_rates: bool) -> Option<Self> {
         let periods = seconds.chunks(seconds.len().div_ceil(BASELINE_PERIODS).max(1));
-        let sums = periods
+        let sums: Vec<_> = periods
             .clone()
-            .map(|period| sum(period.iter().flatten().map(|proxy| &proxy.counts)));
-        let sums: Vec<_> = sums.into_iter().collect();
+            .map(|period| sum(period.iter().flatten().map(|proxy| &proxy.counts)))
+            .collect();
         let latencies = sums.iter().filter_map(LatencyPercentiles::of);
         let slow_bucket = median(latencies.map(|latency| latency.p95_ms).collect()).map(|p95_ms| {
             let slow_us = MIN_SLOW_US.max(2_000.0 * p95_ms);
@@ -98,15 +98,18 @@ impl Baseline {
         let mut by_proxy = BTreeMap::<_, Vec<Counts>>::new();
         for (index, period) in periods.clone().enumerate() {
             for proxy in period.iter().flatten() {
-                let sums = by_proxy.entry(&proxy.proxy);
-                let sums = sums.or_insert_with(|| vec![Counts::default(); periods.len()]);
+                let sums = by_proxy
+                    .entry(&proxy.proxy)
+                    .or_insert_with(|| vec![Counts::default(); periods.len()]);
                 add_counts(&mut sums[index], &proxy.counts);
             }
         }
         let requests = |counts: &Counts| OutcomeCounts::from(counts).requests();
         for (proxy, sums) in by_proxy {
-            let rates = sums.iter().zip(periods.clone());
-            let rates = rates.map(|(sum, period)| requests(sum) as f64 / period.len() as f64);
+            let rates = sums
+                .iter()
+                .zip(periods.clone())
+                .map(|(sum, period)| requests(sum) as f64 / period.len() as f64);
             if has_rates {
                 baseline
                     .rates
@@ -122,8 +125,11 @@ impl Baseline {
 
     /// Returns the share of each signal without bursts, or `None` if no period has a request.
     fn typical_shares(&self, periods: &[Counts]) -> Option<Shares> {
-        let ratios = periods.iter().map(|period| self.ratios(period, None));
-        let ratios: Vec<_> = ratios.filter(|period| period[0].total > 0.0).collect();
+        let ratios: Vec<_> = periods
+            .iter()
+            .map(|period| self.ratios(period, None))
+            .filter(|period| period[0].total > 0.0)
+            .collect();
         let total: f64 = ratios.iter().map(|period| period[0].total).sum();
         let mut shares = Shares::default();
         for (signal, share) in shares.iter_mut().enumerate() {

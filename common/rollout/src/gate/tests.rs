@@ -33,14 +33,15 @@ fn input(canary: Counts, control: Option<Counts>) -> GateInput {
         port: Some(443),
         part: None,
     };
-    let proxies = [(true, Some(canary)), (false, control)].into_iter();
-    let proxies = proxies.filter_map(|(is_canary, counts)| {
-        Some(ProxyCounts {
-            proxy: is_canary.to_string(),
-            is_canary,
-            counts: counts?,
-        })
-    });
+    let proxies = [(true, Some(canary)), (false, control)]
+        .into_iter()
+        .filter_map(|(is_canary, counts)| {
+            Some(ProxyCounts {
+                proxy: is_canary.to_string(),
+                is_canary,
+                counts: counts?,
+            })
+        });
     GateInput {
         scopes: [(scope.clone(), proxies.collect())].into(),
         required: [scope].into(),

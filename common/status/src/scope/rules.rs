@@ -93,14 +93,14 @@ pub(super) fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
     if !id.is_route() && &*id.kind != "ListenerSet" {
         return SelectionRule::GatewayApiReference;
     }
-    let gateways = serde_json::from_slice::<Parents>(&resource.spec)
+    let mut gateways: Vec<_> = serde_json::from_slice::<Parents>(&resource.spec)
         .into_iter()
         .flat_map(|spec| spec.parent_refs.into_iter().chain(spec.parent_ref))
         .filter_map(|parent| match parent.target(&id.name.namespace)? {
             ("Gateway", gateway) => Some(gateway.to_string()),
             _ => None,
-        });
-    let mut gateways: Vec<_> = gateways.collect();
+        })
+        .collect();
     gateways.shrink_to_fit();
     SelectionRule::GatewayApi(gateways)
 }

@@ -410,8 +410,8 @@ fn policy_of_namespace_follows_only_proxies_that_it_can_configure() {
             let proxies = [
                 sidecar("web", "default/web", Rejected),
                 gateway(name, "b", Rejected),
-            ];
-            let proxies = proxies.map(|proxy| in_namespace(namespace, proxy));
+            ]
+            .map(|proxy| in_namespace(namespace, proxy));
             let mut reports = Reports::new([zone("east", proxies.into())]);
             reports.set_parents(&routes()[2], vec![parent("edge")]);
             let status = reports.evaluate(&policy);

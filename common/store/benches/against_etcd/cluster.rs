@@ -72,8 +72,7 @@ impl BenchCluster {
     /// on exit.
     fn log_tails(&self) -> String {
         let logs = (0..self.nodes.len()).map(|node| {
-            let log = fs::read_to_string(self.dir.join(format!("{node}.log")));
-            let log = log.unwrap_or_default();
+            let log = fs::read_to_string(self.dir.join(format!("{node}.log"))).unwrap_or_default();
             let last: Vec<&str> = log.lines().rev().take(5).collect();
             let last: String = last
                 .iter()
@@ -153,8 +152,10 @@ impl BenchCluster {
     fn etcd_command(&self, binary: &Path, node: usize) -> Command {
         let peer = |node| format!("http://{}", self.peer_address(node));
         let client_url = format!("http://{}", self.client_address(node));
-        let members = (0..self.voters).map(|node| format!("{}={}", node_name(node), peer(node)));
-        let members = members.collect::<Vec<_>>().join(",");
+        let members = (0..self.voters)
+            .map(|node| format!("{}={}", node_name(node), peer(node)))
+            .collect::<Vec<_>>()
+            .join(",");
         let mut command = Command::new(binary);
         command
             .args([

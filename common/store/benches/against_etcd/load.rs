@@ -66,8 +66,9 @@ pub(crate) async fn write(
 ) -> Result<LoadResult, Box<dyn Error>> {
     static NEXT_VALUE: AtomicU64 = AtomicU64::new(1);
     let leader = cluster.leader().await?;
-    let connections = (0..clients.min(MAX_CONNECTIONS)).map(|_| cluster.client(leader));
-    let connections = connections.collect::<Result<Vec<_>, _>>()?;
+    let connections = (0..clients.min(MAX_CONNECTIONS))
+        .map(|_| cluster.client(leader))
+        .collect::<Result<Vec<_>, _>>()?;
     let pid = std::process::id();
     let cpu = (cluster.total_cpu_seconds()?, cpu_seconds(pid)?);
     let (end, count, keys) = match until {

@@ -71,8 +71,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 async fn measure() -> Result<(), Box<dyn Error>> {
-    let etcd = std::env::var_os("TORII_ETCD").filter(|path| !path.is_empty());
-    let etcd = etcd.map(PathBuf::from);
+    let etcd = std::env::var_os("TORII_ETCD")
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from);
     let only = std::env::var("TORII_BENCH_ONLY").unwrap_or_default();
     let named = |part: &str| only.split(',').any(|named| named == part);
     let selected = |part: &str| only.is_empty() || named(part);

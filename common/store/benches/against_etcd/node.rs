@@ -43,8 +43,12 @@ pub(crate) struct NodeArgs<'a> {
 
 /// Runs until the process is killed.
 pub(crate) async fn run(args: NodeArgs<'_>) -> Result<(), Box<dyn Error>> {
-    let local = args.members.iter().find(|node| node.name == args.name);
-    let local = local.ok_or("this node is not in the member list")?.clone();
+    let local = args
+        .members
+        .iter()
+        .find(|node| node.name == args.name)
+        .ok_or("this node is not in the member list")?
+        .clone();
     let keys = StoreKeys::from_secret([7; 32]);
     let mut config = StoreConfig::replicated(&local, args.members, args.data_dir, keys);
     config.join = args.join;
@@ -135,8 +139,10 @@ async fn put(store: Store, request: Request<Put>) -> Result<Response<UnaryRespon
         changes: vec![change],
         ..Proposal::default()
     };
-    let committed = store.propose(proposal).await;
-    let committed = committed.map_err(|error| Status::unavailable(error.to_string()))?;
+    let committed = store
+        .propose(proposal)
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
     let header = Header {
         member: 0,
         revision: i64::try_from(committed.revision.0).unwrap_or(i64::MAX),
@@ -152,8 +158,10 @@ async fn range(
     request: Request<RangeRequest>,
 ) -> Result<Response<RangeResponse>, Status> {
     let key = request.into_inner().key;
-    let view = store.linearizable().await;
-    let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
+    let view = store
+        .linearizable()
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
     let resource = view.get(&ResourceKey::new(KIND, MESH, utf8(&key)?));
     let pair = resource.map(|resource| KeyValue {
         key,

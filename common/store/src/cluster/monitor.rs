@@ -165,8 +165,9 @@ impl PeerMonitor {
         self.timing.record_clock_offset(node.id, offset);
         self.timing
             .record_version(node.id, timed.map(|(_, _, version)| version));
-        let disk = response.and_then(|(_, reply)| wire::decode::<String>(reply).ok());
-        let disk = disk.and_then(|json| serde_json::from_str(&json).ok());
+        let disk = response
+            .and_then(|(_, reply)| wire::decode::<String>(reply).ok())
+            .and_then(|json| serde_json::from_str(&json).ok());
         self.disk.record_peer(node.id, disk);
         let is_refused = matches!(result, Some(Err(RpcError::NotSent { .. })));
         (node.id, is_refused)

@@ -73,11 +73,13 @@ pub(crate) struct NodePosition {
 impl NodePosition {
     /// Reads this node's current position. Returns `None` if Raft has stopped.
     pub(crate) async fn read(raft: &Raft, log: &LogReader) -> Option<Self> {
-        let membership = raft.with_raft_state(|state| {
-            let effective = state.membership_state.effective();
-            StoredMembership::new(*effective.log_id(), effective.membership().clone())
-        });
-        let membership = membership.await.ok()?;
+        let membership = raft
+            .with_raft_state(|state| {
+                let effective = state.membership_state.effective();
+                StoredMembership::new(*effective.log_id(), effective.membership().clone())
+            })
+            .await
+            .ok()?;
         let (vote, last) = log.vote_and_last_log_id();
         Some(Self {
             vote,

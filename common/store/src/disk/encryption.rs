@@ -120,8 +120,10 @@ impl StoreKeys {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let secret = STANDARD.decode(line).ok();
-            let secret = secret.and_then(|secret| secret.try_into().ok());
+            let secret = STANDARD
+                .decode(line)
+                .ok()
+                .and_then(|secret| secret.try_into().ok());
             keys.push(Key::new(secret.ok_or(StoreKeyError::Line(number))?));
         }
         if keys.is_empty() {
@@ -293,8 +295,10 @@ impl StoreKeys {
             aad: context,
         };
         self.with_keys(|keys| {
-            let key = keys.iter().find(|key| key.id == id);
-            let key = key.ok_or(StoreKeyError::Unknown(id))?;
+            let key = keys
+                .iter()
+                .find(|key| key.id == id)
+                .ok_or(StoreKeyError::Unknown(id))?;
             let plaintext = key.cipher.decrypt(&XNonce::from(*nonce), payload);
             plaintext.map_err(|_| StoreKeyError::Corrupt)
         })

@@ -121,8 +121,8 @@ impl WalDisk {
             .scan()
             .map_err(|error| OpenError::from_io(dir, &error))?;
         let path = dir.join(WAL_FILE);
-        let state = State::open(&sled, &path, &mut scan);
-        let state = state.map_err(|error| OpenError::from_io(&path, &error))?;
+        let state = State::open(&sled, &path, &mut scan)
+            .map_err(|error| OpenError::from_io(&path, &error))?;
         let sled = Arc::new(sled);
         let file = state.wal.file();
         let flusher_file = wal::reopen(&path).map_err(|error| OpenError::from_io(&path, &error))?;
@@ -202,8 +202,8 @@ impl Drop for WalDisk {
 impl State {
     /// Opens the WAL and merges its unflushed changes into `scan`.
     fn open(sled: &SledDisk, path: &Path, scan: &mut LogScan) -> io::Result<Self> {
-        let flushed = sled.read_slot(Slot::Frame)?;
-        let flushed = flushed
+        let flushed = sled
+            .read_slot(Slot::Frame)?
             .map(|flushed| codec::decode::<u64>(&flushed))
             .transpose()?;
         let (wal, frames) = Wal::open(path, flushed)?;
@@ -231,9 +231,10 @@ impl State {
         }
         scan.indexes = index.indexes(scan.indexes.take())?;
         let segments = wal::segment_count(&file)?;
-        let free = (0..segments).rev();
-        let free = free.filter(|segment| full.iter().all(|(full, _)| full != segment));
-        let free = free.collect();
+        let free = (0..segments)
+            .rev()
+            .filter(|segment| full.iter().all(|(full, _)| full != segment))
+            .collect();
         // Keep writing to the last segment, so that startup needs no free segment.
         full.pop_back();
         Ok(Self {
@@ -351,8 +352,8 @@ impl Shared {
             let result = catch_unwind(AssertUnwindSafe(|| match job {
                 FlusherJob::Flush => self.flush_oldest(sled),
                 FlusherJob::Grow => self.grow(),
-            }));
-            let result = result.unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
+            }))
+            .unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
             state = self.lock();
             if let Err(error) = result {
                 state.failed = Some(format!("failed to flush the WAL to the database: {error}"));

@@ -67,9 +67,9 @@ impl Store {
         }
         let peer = to_peer(leader);
         let response = self.inner.peers.call(leader.id, &peer, call);
-        let response = timeout(self.inner.timeouts.election() / 2, response).await;
-        let response =
-            response.map_err(|_| unavailable(&format!("{} is not responding", leader.name)))?;
+        let response = timeout(self.inner.timeouts.election() / 2, response)
+            .await
+            .map_err(|_| unavailable(&format!("{} is not responding", leader.name)))?;
         let decoded = response.and_then(|response| decode(&peer, &response));
         decoded.map_err(|error| unavailable(&error.to_string()))
     }

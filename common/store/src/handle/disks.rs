@@ -23,8 +23,10 @@ impl Store {
     pub fn disks(&self) -> BTreeMap<u64, DiskState> {
         let Inner { disk, members, .. } = &*self.inner;
         let members = members.borrow();
-        let peers = members.nodes.iter();
-        let peers = peers.filter_map(|node| Some((node.id, disk.peer(node.id)?)));
+        let peers = members
+            .nodes
+            .iter()
+            .filter_map(|node| Some((node.id, disk.peer(node.id)?)));
         peers.chain([(members.local_id, disk.latest())]).collect()
     }
 

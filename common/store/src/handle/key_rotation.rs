@@ -219,12 +219,13 @@ impl Store {
         let results: BTreeMap<u64, Result<(), String>> = peers
             .broadcast(others(), &op.to_rpc(), KEY_RPC_TIMEOUT, |_| false)
             .await;
-        let reasons = others().filter_map(|(id, peer)| match results.get(id) {
-            Some(Ok(())) => None,
-            Some(Err(reason)) => Some(format!("{}: {reason}", peer.name)),
-            None => Some(format!("{} is not responding", peer.name)),
-        });
-        let mut reasons: Vec<String> = reasons.collect();
+        let mut reasons: Vec<String> = others()
+            .filter_map(|(id, peer)| match results.get(id) {
+                Some(Ok(())) => None,
+                Some(Err(reason)) => Some(format!("{}: {reason}", peer.name)),
+                None => Some(format!("{} is not responding", peer.name)),
+            })
+            .collect();
         if reasons.is_empty()
             && let Some(local) = nodes.get(local_id)
             && let Err(reason) = op.apply(keys)

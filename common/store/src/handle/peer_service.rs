@@ -107,17 +107,19 @@ impl RaftPeer for PeerService {
         let failed = Arc::clone(&failure);
         let stream_broken = Arc::clone(&inner.stream_broken);
         let requests = request.into_inner().scan((), move |(), request| {
-            let request = request.inspect_err(|_| stream_broken.notify_one());
-            let request = request.and_then(|pb::RaftRequest { payload, target }| {
-                service.store(target)?.accept_append(&payload)
-            });
+            let request = request
+                .inspect_err(|_| stream_broken.notify_one())
+                .and_then(|pb::RaftRequest { payload, target }| {
+                    service.store(target)?.accept_append(&payload)
+                });
             std::future::ready(request.map_err(|status| failed.set(status)).ok())
         });
-        let responses = seeded(async { inner.raft.stream_append(requests) }).await;
-        let responses = responses.map(|response| {
-            let result = encode_append_result(Some(response))?;
-            Ok(pb::RaftReply { result })
-        });
+        let responses = seeded(async { inner.raft.stream_append(requests) })
+            .await
+            .map(|response| {
+                let result = encode_append_result(Some(response))?;
+                Ok(pb::RaftReply { result })
+            });
         let failure = stream::once(async move { failure.get().cloned().map(Err) });
         let responses = responses.chain(failure.filter_map(std::future::ready));
         // Otherwise the server could not shut down until the leader closes the stream.
@@ -175,8 +177,10 @@ impl Store {
             PeerRpc::TransferLeader(payload) => {
                 let Stored::<TransferLeaderRequest<Types>>(request) = decode(&payload)?;
                 self.check_can_vote(request.last_log_id().copied())?;
-                let handled = raft.handle_transfer_leader(request).await;
-                let handled = handled.map_err(|_| stopped())?;
+                let handled = raft
+                    .handle_transfer_leader(request)
+                    .await
+                    .map_err(|_| stopped())?;
                 encode(&handled.map_err(|error| rejected(&error.to_string()))?)
             }
             PeerRpc::Snapshot { header, data } => {
@@ -247,10 +251,11 @@ impl Store {
     async fn reachable_voters(&self) -> BTreeSet<u64> {
         let inner = &*self.inner;
         let nodes = inner.members.borrow().nodes.clone();
-        let others = nodes
+        let others: BTreeMap<_, _> = nodes
             .iter()
-            .filter(|node| node.voter && node.id != inner.local_id);
-        let others: BTreeMap<_, _> = others.map(|node| (node.id, to_peer(node))).collect();
+            .filter(|node| node.voter && node.id != inner.local_id)
+            .map(|node| (node.id, to_peer(node)))
+            .collect();
         let time_limit = inner.timeouts.heartbeat() * 2;
         let pings = inner
             .peers
@@ -279,9 +284,9 @@ impl Store {
             .filter(|acked| !acked.is_satisfied_by(&position))
         {
             let membership = position.membership.membership();
-            let witness = membership.get_node(&request.from);
-            let witness =
-                witness.map_or_else(|| request.from.to_string(), |peer| peer.name.clone());
+            let witness = membership
+                .get_node(&request.from)
+                .map_or_else(|| request.from.to_string(), |peer| peer.name.clone());
             let reason = rollback_check::outdated_reason(&witness, &acked, &position);
             let raft = self.inner.raft.clone();
             let stop_tx = self.inner.stop_tx.clone();

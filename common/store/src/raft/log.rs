@@ -175,8 +175,10 @@ impl LogReader {
     }
 
     fn read_disk(&self, index: u64) -> io::Result<Entry> {
-        let disk = self.disk.upgrade();
-        let disk = disk.ok_or_else(|| io::Error::other("the store has stopped"))?;
+        let disk = self
+            .disk
+            .upgrade()
+            .ok_or_else(|| io::Error::other("the store has stopped"))?;
         let entry = read_entry(&*disk, index)?;
         entry.ok_or_else(|| io::Error::other(format!("entry {index} is missing")))
     }

@@ -205,8 +205,11 @@ impl IdempotencyKey {
                 key.len()
             )));
         }
-        let parts = request.iter().map(|part| Digest::from_parts(&[part]));
-        let parts: Vec<u8> = parts.flat_map(|part| *part.as_bytes()).collect();
+        let parts: Vec<u8> = request
+            .iter()
+            .map(|part| Digest::from_parts(&[part]))
+            .flat_map(|part| *part.as_bytes())
+            .collect();
         Ok(Self {
             key: key.to_owned(),
             request: Digest::from_parts(&[&parts]),

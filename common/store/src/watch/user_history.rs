@@ -129,8 +129,10 @@ impl UserHistory {
 
     /// Rebuilds the state at `revision` from `view`, which is the state at the start of the window.
     pub(super) fn view_at(&self, view: &View, revision: Revision) -> Option<View> {
-        let newer = self.iter().rev();
-        let newer = newer.take_while(|batch| batch.revision > revision);
+        let newer = self
+            .iter()
+            .rev()
+            .take_while(|batch| batch.revision > revision);
         (revision >= self.since).then(|| undo(view, revision, newer))
     }
 

@@ -155,8 +155,11 @@ impl Simulation {
 
 impl Zone {
     fn sync_from(&mut self, global: &VipLeases, global_names: &Hostnames) {
-        let copies = self.leases.iter().map(|(address, _)| address);
-        let copies = copies.filter(|address| VipAllocator::Global.can_allocate(*address));
+        let copies = self
+            .leases
+            .iter()
+            .map(|(address, _)| address)
+            .filter(|address| VipAllocator::Global.can_allocate(*address));
         for address in copies.collect::<Vec<_>>() {
             self.leases.put(address, None);
         }
@@ -171,8 +174,9 @@ impl Zone {
         let names: Hostnames = self.global_names.union(&self.used).cloned().collect();
         let zone_only = names
             .iter()
-            .filter(|name| !self.leases.is_served_by_global(name));
-        let zone_only = zone_only.cloned().collect();
+            .filter(|name| !self.leases.is_served_by_global(name))
+            .cloned()
+            .collect();
         for (address, lease) in self
             .leases
             .plan(VipAllocator::ZONE_FALLBACK, &zone_only, now)

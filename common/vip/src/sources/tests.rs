@@ -368,8 +368,11 @@ fn generated_gateway_hostname_works_with_and_without_hash() {
         ));
         let table = sources.hostname_table("default");
         let (primary, resolved) = table.names().first_key_value().unwrap();
-        let names = [primary].into_iter().chain(&resolved.aliases);
-        let names: BTreeSet<_> = names.map(ToString::to_string).collect();
+        let names: BTreeSet<_> = [primary]
+            .into_iter()
+            .chain(&resolved.aliases)
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(names, expected.clone().into());
     }
 }

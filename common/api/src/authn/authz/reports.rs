@@ -64,9 +64,10 @@ impl ReportFilter {
         let original = gateway_api::original_name(kind, &key.name);
         let copy = gateway_api::is_kind(kind).then(|| gateway_api::copy_name(original));
         let names = [Some(original), copy.as_deref()].into_iter().flatten();
-        let stored =
-            names.filter_map(|name| self.view.get(&ResourceKey::new(kind, &key.mesh, name)));
-        let mut stored = stored.map(Arc::as_ref).peekable();
+        let mut stored = names
+            .filter_map(|name| self.view.get(&ResourceKey::new(kind, &key.mesh, name)))
+            .map(Arc::as_ref)
+            .peekable();
         if stored.peek().is_some() {
             return stored.all(|resource| can_read(Target::read(resource)));
         }

@@ -179,8 +179,9 @@ async fn effects(
 
     let _permit = planner.permits.acquire(current_user(), 1).await;
     let before = admitted.view;
-    let after = before.preview(admitted.proposal, clock::now());
-    let after = after.map_err(|error| Problem::bad_request(error.to_string()))?;
+    let after = before
+        .preview(admitted.proposal, clock::now())
+        .map_err(|error| Problem::bad_request(error.to_string()))?;
     let latest = after.as_ref().map_or(&before, |(view, _)| view);
     let can_read_secrets = permissions.allows(
         AccessVerb::Read,

@@ -84,9 +84,10 @@ pub(crate) async fn start(
         results.iter().map(|result| (&result.key, result.outcome)),
     );
     batch.add_gateway_warnings(&request, &before, true).await;
-    let documents = batch.result_indexes().zip(&results);
-    let documents =
-        documents.map(|(index, result)| AppliedDocument::new(index, &result.key, result.outcome));
+    let documents = batch
+        .result_indexes()
+        .zip(&results)
+        .map(|(index, result)| AppliedDocument::new(index, &result.key, result.outcome));
     let resources = AppliedBatch {
         revision,
         documents: documents.collect(),
@@ -112,11 +113,11 @@ fn parameters<'a>(
         let reason = "is not supported for a rollout: use POST /torii/plan";
         return Err(Problem::invalid_field(TITLE, "dryRun", reason));
     }
-    let expected = parameter("expect")
+    let expected: Result<_, InvalidExpectation> = parameter("expect")
         .into_iter()
-        .flat_map(|all| all.split(','));
-    let expected: Result<_, InvalidExpectation> =
-        expected.map(|name| name.trim().parse()).collect();
+        .flat_map(|all| all.split(','))
+        .map(|name| name.trim().parse())
+        .collect();
     Ok(RolloutRequest {
         // Every team sees the name on the proxies, so it says nothing about the change.
         name: format!("r-{:08x}", uuid::Uuid::new_v4().as_fields().0),

@@ -85,15 +85,17 @@ fn default_permission_warnings(
 /// Returns a warning for each Dataplane that is getting its first `serviceProbe`.
 fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Vec<String> {
     let view = request.api.store.view();
-    let warnings = intents.iter().filter_map(|intent| match &intent.op {
-        WriteOp::Put(resource) => Some(format!(
-            "{}: {}",
-            resource.key,
-            probe_warning::for_first_probe(&view, resource)?
-        )),
-        WriteOp::Delete(_) => None,
-    });
-    let mut warnings = warnings.collect();
+    let mut warnings = intents
+        .iter()
+        .filter_map(|intent| match &intent.op {
+            WriteOp::Put(resource) => Some(format!(
+                "{}: {}",
+                resource.key,
+                probe_warning::for_first_probe(&view, resource)?
+            )),
+            WriteOp::Delete(_) => None,
+        })
+        .collect();
     truncate_warnings(&mut warnings);
     warnings
 }

@@ -30,8 +30,9 @@ fn progress_is_sent_once_per_second_despite_filtered_changes() {
     let real = Runtime::new().unwrap();
     let mut paused = Builder::new_current_thread();
     let paused = paused.enable_time().start_paused(true).build().unwrap();
-    let store = real.block_on(Store::open(StoreConfig::single("n1", dir.path()), None));
-    let store = store.unwrap();
+    let store = real
+        .block_on(Store::open(StoreConfig::single("n1", dir.path()), None))
+        .unwrap();
     let watch = store.watch(Revision::ZERO);
     let filter = WatchFilter {
         kinds: Kinds::from(["MeshGateway"]),

@@ -50,17 +50,21 @@ pub(super) fn pruned_earlier(
     let revision = committed.revision;
     let previous = Revision(revision.0.saturating_sub(1));
     let changes = api.store.changes(previous, revision).unwrap_or_default();
-    let pruned = changes.into_iter().filter(|change| {
-        let before = change.before.as_ref();
-        let before = before.and_then(|before| owner_label::owner_of(&before.labels));
-        change.after.is_none() && before == Some(owner.name.as_str())
-    });
-    let pruned = pruned.map(|change| CommittedWrite {
-        key: change.key,
-        revision,
-        modified: revision,
-        outcome: Outcome::Deleted,
-    });
+    let pruned = changes
+        .into_iter()
+        .filter(|change| {
+            let before = change
+                .before
+                .as_ref()
+                .and_then(|before| owner_label::owner_of(&before.labels));
+            change.after.is_none() && before == Some(owner.name.as_str())
+        })
+        .map(|change| CommittedWrite {
+            key: change.key,
+            revision,
+            modified: revision,
+            outcome: Outcome::Deleted,
+        });
     pruned.collect()
 }
 

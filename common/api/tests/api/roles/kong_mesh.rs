@@ -21,8 +21,9 @@ async fn when_limits_targets_selectors_and_tokens() {
     let timeout = |target: &str, to: &[&str]| {
         let to = to
             .iter()
-            .map(|to| format!("{{targetRef: {to}, default: {{idleTimeout: 1s}}}}"));
-        let to = to.collect::<Vec<_>>().join(", ");
+            .map(|to| format!("{{targetRef: {to}, default: {{idleTimeout: 1s}}}}"))
+            .collect::<Vec<_>>()
+            .join(", ");
         format!(
             "{{type: MeshTimeout, mesh: default, name: t, spec: {{targetRef: {target}, to: [{to}]}}}}"
         )

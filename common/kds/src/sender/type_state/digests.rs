@@ -106,15 +106,19 @@ impl TypeState {
         let fingerprints: Vec<_> = self.fingerprints(seed).collect();
         let digests = digest::bucket_digests(fingerprints.iter().copied(), offered.len());
         let differs = |bucket: usize| digests[bucket] != offered[bucket];
-        let differing = (0..offered.len()).filter(|bucket| differs(*bucket));
-        let differing: Vec<_> = differing.map(|bucket| bucket as u64).collect();
+        let differing: Vec<_> = (0..offered.len())
+            .filter(|bucket| differs(*bucket))
+            .map(|bucket| bucket as u64)
+            .collect();
         self.snapshot_sent = true;
         let comparison = if differing.is_empty() {
             self.response_due = false;
             Comparison::Stale(Vec::new())
         } else {
-            let entries = self.entries.iter().zip(fingerprints);
-            let entries = entries
+            let entries = self
+                .entries
+                .iter()
+                .zip(fingerprints)
                 .filter(|(_, entry_digest)| differs(digest::bucket(*entry_digest, offered.len())));
             self.resuming = Some(Box::new(Resuming::Asked {
                 entries: entries.map(|(entry, _)| Arc::clone(entry)).collect(),

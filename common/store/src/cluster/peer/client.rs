@@ -166,8 +166,9 @@ impl Peers {
                     payload,
                     target: id,
                 });
-                let replies = open_grpc_stream(client, requests).try_flatten_stream();
-                let replies = replies.map_err(move |status| classify_error(&peer, &status));
+                let replies = open_grpc_stream(client, requests)
+                    .try_flatten_stream()
+                    .map_err(move |status| classify_error(&peer, &status));
                 replies.map_ok(|reply| reply.result).boxed()
             }
         }
@@ -279,8 +280,11 @@ impl Peers {
 
     fn resolve(&self, id: u64, peer: &Peer) -> Member {
         let moved = self.addresses().moved.get(&id).cloned();
-        let configured = self.configured.iter().find(|member| member.id == id);
-        let configured = configured.map(|member| member.address.clone());
+        let configured = self
+            .configured
+            .iter()
+            .find(|member| member.id == id)
+            .map(|member| member.address.clone());
         Member {
             id,
             name: peer.name.clone(),

@@ -61,8 +61,10 @@ impl Responses {
     /// Records a voter's response.
     pub(super) fn record(&mut self, from: u64, response: RollbackCheckResponse, now: Instant) {
         let last = response.position.last;
-        let previous = self.received.insert(from, (now, response));
-        let previous = previous.map_or(last, |(_, response)| response.position.last);
+        let previous = self
+            .received
+            .insert(from, (now, response))
+            .map_or(last, |(_, response)| response.position.last);
         self.floors.insert(from, previous);
     }
 
@@ -94,8 +96,10 @@ impl Responses {
     pub(super) fn decide(&self, local: &NodePosition, now: Instant) -> Decision {
         for (id, (_, response)) in &self.received {
             if let Some(acked) = response.acked.filter(|acked| !acked.is_satisfied_by(local)) {
-                let witness = self.voters(local).remove(id);
-                let witness = witness.map_or_else(|| id.to_string(), |peer| peer.name);
+                let witness = self
+                    .voters(local)
+                    .remove(id)
+                    .map_or_else(|| id.to_string(), |peer| peer.name);
                 return Decision::Outdated(outdated_reason(&witness, &acked, local));
             }
         }

@@ -188,8 +188,11 @@ fn interrupted_large_purge_or_truncate_keeps_other_records() {
             mix(&old, &new, PAGE_BYTES, &mut random, old_percent),
         );
         let disk = SledDisk::open(crashed.path()).unwrap();
-        let recovered = disk.scan().unwrap().indexes;
-        let recovered = recovered.map_or(0..0, |range| *range.start()..range.end() + 1);
+        let recovered = disk
+            .scan()
+            .unwrap()
+            .indexes
+            .map_or(0..0, |range| *range.start()..range.end() + 1);
         assert!(
             recovered.start <= required.start && recovered.end >= required.end,
             "seed {seed}: {recovered:?} instead of at least {required:?}"
@@ -229,8 +232,7 @@ fn no_batch_makes_sled_write_full_segment() {
                 disk.tree.apply_batch(batch).unwrap();
                 disk.sync().unwrap();
                 let (_, new) = read_image(dir.path());
-                let pages = new.chunks(PAGE_BYTES).enumerate();
-                let pages = pages.filter(|(number, page)| {
+                let pages = new.chunks(PAGE_BYTES).enumerate().filter(|(number, page)| {
                     old.get(number * PAGE_BYTES..number * PAGE_BYTES + page.len()) != Some(*page)
                 });
                 let bytes = pages.count() * PAGE_BYTES;

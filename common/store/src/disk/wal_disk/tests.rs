@@ -5,8 +5,10 @@ use crate::state::command::MAX_COMMAND_BYTES;
 
 /// Builds an append whose contents are derived from its index.
 fn append(index: u64, length: usize) -> DiskWrite {
-    let record = (0..length).map(|offset| (offset as u64 * 31 + index) as u8);
-    let record = record.collect::<Vec<_>>().into();
+    let record = (0..length)
+        .map(|offset| (offset as u64 * 31 + index) as u8)
+        .collect::<Vec<_>>()
+        .into();
     DiskWrite::Append { index, record }
 }
 
@@ -122,8 +124,8 @@ fn read_record_is_evicted_from_cache() {
 fn frames(dir: &Path) -> (PathBuf, Vec<u8>, Vec<usize>) {
     let path = dir.join(WAL_FILE);
     let file = std::fs::read(&path).unwrap();
-    let starts = (0..file.len()).step_by(512);
-    let starts = starts
+    let starts = (0..file.len())
+        .step_by(512)
         .filter(|&offset| file[offset..offset + 4] != [0; 4])
         .collect();
     (path, file, starts)

@@ -38,8 +38,10 @@ impl<'a, W: Write> EncryptingWriter<'a, W> {
 
     fn write_chunk(&mut self, last: bool) -> io::Result<()> {
         let context = context(&self.stream, self.number, last);
-        let ciphertext = self.keys.encrypt(&context, &self.chunk);
-        let ciphertext = ciphertext.map_err(io::Error::other)?;
+        let ciphertext = self
+            .keys
+            .encrypt(&context, &self.chunk)
+            .map_err(io::Error::other)?;
         let length = u32::try_from(ciphertext.len()).map_err(io::Error::other)?;
         self.output.write_all(&[u8::from(last)])?;
         self.output.write_all(&length.to_le_bytes())?;

@@ -403,8 +403,9 @@ fn admin_operation_creates_audit_only_revision() {
     let before = apply(
         &State::default(),
         &command(1, vec![put("a", b"1", KeyPrecondition::Any)]),
-    );
-    let before = before.unwrap().state;
+    )
+    .unwrap()
+    .state;
     let operation = AdminOperation::new("ann", "StoreKey", "1", Outcome::Created);
     let audited = apply(&before, &task(Task::Audit(operation.clone()))).unwrap();
     let compacted = apply(&before, &task(Task::AuditedCompact(Revision(1), operation))).unwrap();

@@ -75,8 +75,9 @@ async fn late_greater_vote_is_adopted_before_node_becomes_active() {
         StoreConfig::replicated(&a, members, "/simulated", StoreKeys::from_secret([7; 32]));
     let transport = PeerTransport::messages(peers.clone());
     let host = SimHost::new(1);
-    let store = Store::open_simulated(config, transport, &host);
-    let store = store.await.unwrap();
+    let store = Store::open_simulated(config, transport, &host)
+        .await
+        .unwrap();
     let query = RollbackCheckRequest {
         from: b.id,
         acked: None,
