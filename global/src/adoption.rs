@@ -115,8 +115,11 @@ async fn forget_proxies(
 
 async fn review(state: &GlobalRouteState, name: &str) -> Result<ZoneAdoption, Problem> {
     let view = state.store.linearizable().await?;
-    let zone = state.zones().into_iter().find(|zone| zone.name == name);
-    let zone = zone.ok_or_else(|| Problem::not_found("Zone not found"))?;
+    let zone = state
+        .zones()
+        .into_iter()
+        .find(|zone| zone.name == name)
+        .ok_or_else(|| Problem::not_found("Zone not found"))?;
     let review = move || {
         let mut review = inspect::adoption::review(&view, &zone);
         if review.held && zones::has_only_defaults(&view) {

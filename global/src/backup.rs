@@ -16,8 +16,10 @@ const PART_SUFFIX: &str = ".part";
 /// # Errors
 /// Fails if `path` exists or cannot be written.
 pub fn write_file(path: &Path, backup: &[u8]) -> io::Result<()> {
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    let dir = dir.unwrap_or_else(|| Path::new("."));
+    let dir = path
+        .parent()
+        .filter(|dir| !dir.as_os_str().is_empty())
+        .unwrap_or_else(|| Path::new("."));
     let name = format!("{}.", path.file_name().unwrap_or_default().display());
     let mut file = tempfile::Builder::new()
         .prefix(&name)

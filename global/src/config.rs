@@ -442,8 +442,9 @@ impl GlobalConfig {
 
     /// Returns the bind address of the diagnostics server, given the node's address.
     pub fn diagnostics_socket_addr(&self, node: IpAddr) -> SocketAddr {
-        let address = self.diagnostics_address;
-        let address = address.unwrap_or_else(|| settings::loopback(node));
+        let address = self
+            .diagnostics_address
+            .unwrap_or_else(|| settings::loopback(node));
         SocketAddr::new(address, self.diagnostics_port)
     }
 }

@@ -124,17 +124,15 @@ mod tests {
         let next = ca("new\nroot\n", "new key");
         let steps = std::iter::successors(Some(ca("old\nroot", "old key")), |current| {
             advance(current, &next)
-        });
-        let steps = steps
-            .skip(1)
-            .map(|step| (Phase::of(&step, Some(&next)), step.certificates, step.key));
+        })
+        .skip(1)
+        .map(|step| (Phase::of(&step, Some(&next)), step.certificates, step.key));
         let expected = [
             (Phase::Trust, "old\nroot\nnew\nroot\n", "old key"),
             (Phase::Reissue, "new\nroot\nold\nroot\n", "new key"),
             (Phase::Retire, "new\nroot\n", "new key"),
-        ];
-        let expected = expected
-            .map(|(phase, certificates, key)| (phase, certificates.to_owned(), key.to_owned()));
+        ]
+        .map(|(phase, certificates, key)| (phase, certificates.to_owned(), key.to_owned()));
         assert_eq!(Vec::from_iter(steps), expected);
     }
 }

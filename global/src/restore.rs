@@ -118,8 +118,11 @@ async fn stage(
 /// connected and would otherwise lose the private keys of its meshes. A Zone in the backup is
 /// staged later and takes precedence.
 pub(crate) fn prepare_part(first: bool, resources: Vec<Resource>, view: &View) -> Vec<Resource> {
-    let current = view.list(Zone::DESCRIPTOR.name).chain(revocations(view));
-    let current: Vec<&Resource> = current.map(Arc::as_ref).collect();
+    let current: Vec<&Resource> = view
+        .list(Zone::DESCRIPTOR.name)
+        .chain(revocations(view))
+        .map(Arc::as_ref)
+        .collect();
     merge_current(first, resources, &current)
 }
 
@@ -163,9 +166,10 @@ fn merge_revocations<'a>(
 
 /// Returns the Secrets that hold token revocation lists.
 fn revocations(view: &View) -> impl Iterator<Item = &Arc<Resource>> {
-    let secrets =
-        [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name].map(|kind| view.list(kind));
-    let secrets = secrets.into_iter().flatten();
+    let secrets = [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name]
+        .map(|kind| view.list(kind))
+        .into_iter()
+        .flatten();
     secrets.filter(|secret| is_revocation_list(secret))
 }
 
@@ -269,8 +273,9 @@ async fn reapply_revocations(
         list.spec = merge_revocation_lists(&list, previous);
         copy(list, stored)
     });
-    let record = token.map(token_records::to_change);
-    let record = record.filter(|record| restored.get(&record.key).is_none());
+    let record = token
+        .map(token_records::to_change)
+        .filter(|record| restored.get(&record.key).is_none());
     let changes: Vec<_> = changes.chain(record).collect();
     if changes.is_empty() {
         return Ok(None);

@@ -318,10 +318,11 @@ impl StatusSource for GlobalRouteState {
         problems.extend(last_backup::recovery_problem(&view));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
-        let kuma = zones
+        let kuma: Vec<_> = zones
             .iter()
-            .filter(|zone| zone.kind == ZoneKind::Kuma && zone.connected == Some(true));
-        let kuma: Vec<_> = kuma.map(|zone| zone.name.clone()).collect();
+            .filter(|zone| zone.kind == ZoneKind::Kuma && zone.connected == Some(true))
+            .map(|zone| zone.name.clone())
+            .collect();
         problems.extend(kuma_zones::problems(&view, &kuma));
         problems.extend(zones::withheld_secret_problems(&view));
         problems.extend(
@@ -364,8 +365,10 @@ impl StatusSource for GlobalRouteState {
 /// Replaces the synced name of another zone's ingress, which has a hash suffix, with the name that
 /// the operator gave it, and adds its zone.
 fn name_remote_ingress(problem: &mut document::ReportedProblem, view: &View) {
-    let key = problem.resource.as_ref();
-    let key = key.filter(|key| key.kind.as_str() == ZoneIngress::DESCRIPTOR.name);
+    let key = problem
+        .resource
+        .as_ref()
+        .filter(|key| key.kind.as_str() == ZoneIngress::DESCRIPTOR.name);
     if let Some(ingress) = key.and_then(|key| view.get(key))
         && let (Some(name), Some(zone)) = (
             ingress.label(label::DISPLAY_NAME),

@@ -213,8 +213,10 @@ pub async fn run(
     let watcher = ca_rotation::watch_ca_rotation(members.clone(), path.clone());
     tasks.spawn_loop("CA rotation", watcher);
     // Only a node that has just joined needs the token. The file may be gone on later starts.
-    let token = config.token_file.as_deref();
-    let token = token.and_then(|file| std::fs::read_to_string(file).ok());
+    let token = config
+        .token_file
+        .as_deref()
+        .and_then(|file| std::fs::read_to_string(file).ok());
     let membership =
         members::maintain_membership(members.clone(), path, token, Arc::clone(&membership_gate));
     tasks.spawn("membership", TaskRule::LOOP, membership);

@@ -125,8 +125,11 @@ impl ZoneQueryRouter {
         query: Query,
     ) -> Result<QueryResult, String> {
         let members = self.store.members().borrow().clone();
-        let address = members.nodes.iter().find(|member| member.name == node);
-        let address = address.ok_or_else(|| format!("node {node} is no longer a member"))?;
+        let address = members
+            .nodes
+            .iter()
+            .find(|member| member.name == node)
+            .ok_or_else(|| format!("node {node} is no longer a member"))?;
         let channel = self
             .dialer
             .channel(&Member::new(node, &address.address))
@@ -137,8 +140,10 @@ impl ZoneQueryRouter {
             zone: zone.to_owned(),
             query: Some(query),
         };
-        let result = client.forward(Request::new(query)).await;
-        let result = result.map_err(|status| format!("node {node}: {}", status.message()))?;
+        let result = client
+            .forward(Request::new(query))
+            .await
+            .map_err(|status| format!("node {node}: {}", status.message()))?;
         Ok(result.into_inner())
     }
 }
@@ -154,9 +159,10 @@ fn to_http_response(result: QueryResult) -> Result<axum::response::Response, Pro
     use axum::http::header::CONTENT_TYPE;
     use axum::response::IntoResponse as _;
 
-    let status = u16::try_from(result.status).ok();
-    let status = status.and_then(|status| StatusCode::from_u16(status).ok());
-    let status = status.ok_or_else(|| Problem::internal("Invalid response from zone"))?;
+    let status = u16::try_from(result.status)
+        .ok()
+        .and_then(|status| StatusCode::from_u16(status).ok())
+        .ok_or_else(|| Problem::internal("Invalid response from zone"))?;
     let content_type = if result.plain_text {
         "text/plain; charset=utf-8"
     } else {

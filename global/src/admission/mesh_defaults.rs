@@ -49,9 +49,9 @@ fn superseded_in_request(write: &PlannedWrite<'_>) -> BTreeSet<ResourceKey> {
     } = write.resource;
     let no_labels = [].into();
     let kinds = KINDS.iter().filter(|kind| kind.descriptor.is_json());
-    let others = kinds.flat_map(|kind| write.after.list_in(kind.descriptor.name, &key.name));
-    let others =
-        others.map(|(key, spec)| (key, write.after.labels(key).unwrap_or(&no_labels), spec));
+    let others = kinds
+        .flat_map(|kind| write.after.list_in(kind.descriptor.name, &key.name))
+        .map(|(key, spec)| (key, write.after.labels(key).unwrap_or(&no_labels), spec));
     let all = others.chain([(key, labels, &**spec)]);
     let superseded =
         all.flat_map(|(key, labels, spec)| superseded_policies(key, labels, spec, None));

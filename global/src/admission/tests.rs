@@ -293,8 +293,8 @@ fn invalid_provided_ca_is_rejected() {
     let mesh = resource(&format!(
         "{MESH}mtls: {{backends: [{{name: a, type: provided, conf: {{cert: {{secret: c}}, key: {{secret: k}}}}}}]}}"
     ));
-    let pair = torii_auth::mesh_ca::generate("m", 2048, Duration::from_secs(3600), clock::now());
-    let pair = pair.unwrap();
+    let pair =
+        torii_auth::mesh_ca::generate("m", 2048, Duration::from_secs(3600), clock::now()).unwrap();
     let secrets = |certificate: &str, key: &str| {
         [
             secret_resource("c", certificate.as_bytes()),

@@ -49,8 +49,11 @@ pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
         let labels = write.after.labels(&ResourceKey::of::<Mesh>("", other));
         labels.is_none_or(|labels| ZoneSelection::from_labels(labels).contains(zone))
     };
-    let ingresses = write.after.list_in(ZoneIngress::DESCRIPTOR.name, "");
-    let ingresses = ingresses.into_keys().filter_map(outside);
+    let ingresses = write
+        .after
+        .list_in(ZoneIngress::DESCRIPTOR.name, "")
+        .into_keys()
+        .filter_map(outside);
     let pruned = ingresses.filter_map(|stored| {
         let zone = stored.label(label::ZONE)?;
         let mut spec = stored.decode::<ZoneIngress>().ok()?;
@@ -67,8 +70,10 @@ pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
         };
         copy(updated, Some(stored))
     });
-    let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.sync.consumed_by_zone);
+    let kinds = KINDS
+        .iter()
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.scope == Scope::Mesh && kind.sync.consumed_by_zone);
     let forwarded = kinds.flat_map(|kind| {
         write
             .after
@@ -117,8 +122,11 @@ fn validate_scope_change(
         return Ok(());
     }
     let dependent_dataplanes = dependent_dataplanes(write.after, mesh, consumers);
-    let registered = write.after.list_in(Zone::DESCRIPTOR.name, "");
-    let registered = registered.into_keys().map(|key| key.name.as_str());
+    let registered = write
+        .after
+        .list_in(Zone::DESCRIPTOR.name, "")
+        .into_keys()
+        .map(|key| key.name.as_str());
     let zones: BTreeSet<&str> = registered
         .chain(dependent_dataplanes.keys().copied())
         .collect();

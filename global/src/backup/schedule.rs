@@ -290,8 +290,9 @@ mod tests {
     }
 
     async fn fixture(root: &Path) -> (BackupFiles, View) {
-        let store = Store::open(StoreConfig::single("a", root.join("store")), None).await;
-        let store = store.unwrap();
+        let store = Store::open(StoreConfig::single("a", root.join("store")), None)
+            .await
+            .unwrap();
         let view = store.view();
         store.shutdown().await;
         let schedule = BackupSchedule {

@@ -86,8 +86,9 @@ pub(super) fn pending_nodes<'a>(
     members: impl Iterator<Item = &'a str>,
 ) -> Vec<String> {
     let is_ready = |node: &str| {
-        let entry = view.metadata_value(&format!("{NODE_PREFIX}{node}"));
-        let entry = entry.and_then(|entry| std::str::from_utf8(entry).ok());
+        let entry = view
+            .metadata_value(&format!("{NODE_PREFIX}{node}"))
+            .and_then(|entry| std::str::from_utf8(entry).ok());
         let recorded = entry.and_then(|entry| entry.split_once(' '));
         recorded.is_some_and(|(digest, issuer)| {
             digest == applied.digest
@@ -117,8 +118,7 @@ pub(super) fn pending_clients(
     };
     let zones = zones
         .iter()
-        .filter(|zone| zone.trust_bundle_digest != digest && !is_assumed_trusted(&zone.name));
-    let zones = zones.map(|zone| match (zone.kind, zone.connected) {
+        .filter(|zone| zone.trust_bundle_digest != digest && !is_assumed_trusted(&zone.name)).map(|zone| match (zone.kind, zone.connected) {
         (ZoneKind::Kuma, _) => format!(
             "zone {} runs Kuma and cannot update its trust bundle automatically: {}",
             zone.name,
@@ -141,8 +141,7 @@ pub(super) fn pending_clients(
             && !token.revoked
             && entry.is_none_or(|entry| **entry != *digest.as_bytes())
             && !is_assumed_trusted(&token.name)
-    });
-    let tokens = tokens.map(|token| {
+    }).map(|token| {
         format!(
             "user {} has not run `torii` with token {} (expires {:.0}) since the rotation started. If the token is used by another client, {}",
             token.name,

@@ -149,32 +149,34 @@ pub(super) fn gateway(
     let mut preferred = answers.iter().filter(is_current).chain(answers);
     let listeners =
         preferred.find_map(|answer| answer.value.filter(|status| !status.listeners.is_empty()));
-    let listeners = listeners.iter().flat_map(|status| &status.listeners);
-    let listeners = listeners.map(|listener| {
-        let of_zones: Vec<_> = answers
-            .iter()
-            .map(|answer| {
-                answer.part(|status| {
-                    status
-                        .listeners
-                        .iter()
-                        .find(|entry| entry.name == listener.name)
+    let listeners = listeners
+        .iter()
+        .flat_map(|status| &status.listeners)
+        .map(|listener| {
+            let of_zones: Vec<_> = answers
+                .iter()
+                .map(|answer| {
+                    answer.part(|status| {
+                        status
+                            .listeners
+                            .iter()
+                            .find(|entry| entry.name == listener.name)
+                    })
                 })
-            })
-            .collect();
-        let routes = of_zones.iter().filter_map(|answer| answer.value);
-        let of_zones_conditions = of_zones
-            .iter()
-            .map(|answer| answer.part(|status| Some(&*status.conditions)));
-        ListenerStatus {
-            attached_routes: routes
-                .map(|status| status.attached_routes)
-                .max()
-                .unwrap_or(0),
-            conditions: conditions(&of_zones_conditions.collect::<Vec<_>>(), &[]),
-            ..listener.clone()
-        }
-    });
+                .collect();
+            let routes = of_zones.iter().filter_map(|answer| answer.value);
+            let of_zones_conditions = of_zones
+                .iter()
+                .map(|answer| answer.part(|status| Some(&*status.conditions)));
+            ListenerStatus {
+                attached_routes: routes
+                    .map(|status| status.attached_routes)
+                    .max()
+                    .unwrap_or(0),
+                conditions: conditions(&of_zones_conditions.collect::<Vec<_>>(), &[]),
+                ..listener.clone()
+            }
+        });
     let zone_conditions = answers
         .iter()
         .map(|answer| answer.part(|status| Some(&*status.conditions)));

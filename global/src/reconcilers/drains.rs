@@ -21,8 +21,9 @@ impl Reconciler for DrainReconciler {
 
     fn reconcile(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
         let zones = view.list(Zone::DESCRIPTOR.name);
-        let copies = zones.filter_map(|zone| Some(ZoneDrain::of(zone)?.to_config(&zone.key.name)));
-        let copies: Vec<_> = copies.collect();
+        let copies: Vec<_> = zones
+            .filter_map(|zone| Some(ZoneDrain::of(zone)?.to_config(&zone.key.name)))
+            .collect();
         let stale = view.list(Config::DESCRIPTOR.name).filter(|stored| {
             ZoneDrain::zone_of(&stored.key).is_some()
                 && copies.iter().all(|copy| copy.key != stored.key)

@@ -60,11 +60,7 @@ impl RestorePlan {
     /// Compares all `current` resources with those of a `backup`. For `keys_from_backup`, see
     /// [`RestoreCommitRequest`](super::RestoreCommitRequest).
     pub fn new(current: &[Resource], backup: &[Resource], keys_from_backup: bool) -> Self {
-        let restored = merge_current(
-            true,
-            backup.to_vec(),
-            &current.into_iter().collect::<Vec<_>>(),
-        );
+        let restored = merge_current(true, backup.to_vec(), &current.iter().collect::<Vec<_>>());
         let before = listed_by_key(current);
         let after = listed_by_key(&restored);
         let keys: BTreeSet<&ResourceKey> = before.keys().chain(after.keys()).copied().collect();
@@ -227,8 +223,9 @@ mod tests {
             resource("Mesh", "same", ""),
         ];
         let plan = RestorePlan::new(&current, &backup, true);
-        let changes = plan.changes.iter();
-        let changes: Vec<_> = changes
+        let changes: Vec<_> = plan
+            .changes
+            .iter()
             .map(|change| (&*change.resource.name, change.outcome))
             .collect();
         let expected = [

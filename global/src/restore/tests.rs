@@ -53,14 +53,15 @@ fn backup_without_signing_key_is_rejected_before_restore() {
 #[tokio::test]
 async fn restore_keeps_later_revocations() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-    let store = store.unwrap();
+    let store = Store::open(StoreConfig::single("a", dir.path()), None)
+        .await
+        .unwrap();
     let mesh = TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     };
     let lists = [TokenFamily::User, mesh, TokenFamily::Zone].map(|family| family.revocations());
-    let changes = [(&lists[0], "then,since"), (&lists[1], "proxy")];
-    let changes = changes.map(|(list, ids)| create_secret(list.clone(), ids));
+    let changes = [(&lists[0], "then,since"), (&lists[1], "proxy")]
+        .map(|(list, ids)| create_secret(list.clone(), ids));
     let proposal = Proposal {
         changes: changes.into(),
         ..Proposal::default()
@@ -93,8 +94,9 @@ async fn restore_keeps_later_revocations() {
 #[tokio::test]
 async fn restore_completes_after_request_is_canceled() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-    let store = store.unwrap();
+    let store = Store::open(StoreConfig::single("a", dir.path()), None)
+        .await
+        .unwrap();
     let list = TokenFamily::User.revocations();
     store.stage(1, 0, Vec::new()).await.unwrap();
     let proposal = Proposal {
@@ -151,8 +153,9 @@ fn restore_request() -> Restore {
 #[tokio::test]
 async fn revocations_and_token_records_made_during_upload_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-    let store = store.unwrap();
+    let store = Store::open(StoreConfig::single("a", dir.path()), None)
+        .await
+        .unwrap();
     let family = TokenFamily::User;
     let list = family.revocations();
     let backup = vec![secret(&list, "then")];

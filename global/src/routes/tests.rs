@@ -23,8 +23,9 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         ..Connection::default()
     };
     shared.record_connect("east", connection);
-    let store = Store::open(StoreConfig::single("n1", dir), None).await;
-    let store = store.unwrap();
+    let store = Store::open(StoreConfig::single("n1", dir), None)
+        .await
+        .unwrap();
     GlobalRouteState {
         audit_log: torii_audit::AuditLog::default(),
         node: "n1".to_owned(),

@@ -198,10 +198,13 @@ impl StatusAggregate {
         process: Option<&ZoneInstanceId>,
     ) -> Option<Option<ZoneInstanceId>> {
         let order = |state: &ZoneState| (state.connected_at_unix_ms, state.process.clone());
-        let local_state = self.local.get(zone).map(|local| &local.state);
-        let local_state = local_state.filter(|state| {
-            state.connected && is_same_instance(state.process.parse().ok().as_ref(), process)
-        });
+        let local_state = self
+            .local
+            .get(zone)
+            .map(|local| &local.state)
+            .filter(|state| {
+                state.connected && is_same_instance(state.process.parse().ok().as_ref(), process)
+            });
         let remote_states = self.remote.values().filter_map(|zones| zones.get(zone));
         remote_states
             .filter(|state| state.connected)
@@ -352,8 +355,10 @@ impl StatusAggregate {
     /// Returns the current change counter and the local zones that changed after `counter`. A
     /// `counter` of 0 selects all of them.
     pub(crate) fn local_changes_since(&self, counter: u64) -> (u64, Vec<ZoneState>) {
-        let changed = self.by_change.range(counter.saturating_add(1)..);
-        let changed = changed.filter_map(|(_, zone)| self.local.get(zone));
+        let changed = self
+            .by_change
+            .range(counter.saturating_add(1)..)
+            .filter_map(|(_, zone)| self.local.get(zone));
         (
             self.change_counter,
             changed.map(LocalZone::to_zone_state).collect(),

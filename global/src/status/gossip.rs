@@ -380,12 +380,13 @@ impl StatusPeer for SharedStatus {
         let shared = self.clone();
         let changes = WatchStream::new(self.local_changes.subscribe());
         let mut sent = SentStatuses::new();
-        let updates = changes.scan(0, move |counter, ()| {
-            let (latest, status) = shared.changes_since(*counter, &mut sent);
-            *counter = latest;
-            std::future::ready(Some(Ok(status)))
-        });
-        let updates = updates.take_until(self.stop.clone().cancelled_owned());
+        let updates = changes
+            .scan(0, move |counter, ()| {
+                let (latest, status) = shared.changes_since(*counter, &mut sent);
+                *counter = latest;
+                std::future::ready(Some(Ok(status)))
+            })
+            .take_until(self.stop.clone().cancelled_owned());
         Ok(Response::new(Box::pin(updates)))
     }
 }

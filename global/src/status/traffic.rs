@@ -79,8 +79,9 @@ impl SharedTraffic {
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         loop {
             let streaming = async {
-                let channel = dialer.channel(&member);
-                let channel = channel.map_err(|error| Status::unavailable(error.to_string()))?;
+                let channel = dialer
+                    .channel(&member)
+                    .map_err(|error| Status::unavailable(error.to_string()))?;
                 let mut client = TrafficPeerClient::new(channel)
                     .max_decoding_message_size(2 * MAX_TRAFFIC_BYTES);
                 let reports = client.watch_traffic(WatchTrafficRequest {}).await?;
@@ -109,16 +110,20 @@ impl TrafficPeer for SharedTraffic {
         _request: Request<WatchTrafficRequest>,
     ) -> Result<Response<Self::WatchTrafficStream>, Status> {
         let mut sent = TrafficByZone::new();
-        let changes = WatchStream::new(self.local.subscribe()).flat_map(move |zones| {
-            let changed = zones.iter().filter(|(zone, received)| {
-                sent.get(*zone)
-                    .is_none_or(|sent| !Arc::ptr_eq(sent, received))
-            });
-            let changed: Vec<_> = changed.map(|(_, received)| Arc::clone(received)).collect();
-            sent = zones;
-            stream::iter(changed).map(Arc::unwrap_or_clone).map(Ok)
-        });
-        let changes = changes.take_until(self.stop.clone().cancelled_owned());
+        let changes = WatchStream::new(self.local.subscribe())
+            .flat_map(move |zones| {
+                let changed: Vec<_> = zones
+                    .iter()
+                    .filter(|(zone, received)| {
+                        sent.get(*zone)
+                            .is_none_or(|sent| !Arc::ptr_eq(sent, received))
+                    })
+                    .map(|(_, received)| Arc::clone(received))
+                    .collect();
+                sent = zones;
+                stream::iter(changed).map(Arc::unwrap_or_clone).map(Ok)
+            })
+            .take_until(self.stop.clone().cancelled_owned());
         Ok(Response::new(Box::pin(changes)))
     }
 }

@@ -42,8 +42,11 @@ async fn zone_connection(
         ))
     })?;
     let keys = request.api.keys.load();
-    let token = request.principal.token_for_zone(&name, &keys);
-    let token = token.ok().flatten();
+    let token = request
+        .principal
+        .token_for_zone(&name, &keys)
+        .ok()
+        .flatten();
     let token = token.ok_or_else(|| Problem::internal("Could not issue a token for the zone"))?;
     torii_audit::note::issued_token(&token);
     Ok(Json(ZoneConnection { token, ..reported }).into_response())

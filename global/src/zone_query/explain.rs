@@ -186,11 +186,17 @@ fn summary(explanation: &Explanation) -> String {
         }
         RequestOutcome::Unknown => "has an outcome that this version does not know".to_owned(),
         RequestOutcome::Forwarded(_) | RequestOutcome::Connected { .. } => {
-            let backends = explanation.outcome.backends().iter();
-            let backends = backends.map(|backend| match &backend.problem {
-                Some(problem) => format!("{}, which fails ({})", backend.service, problem.reason),
-                None => backend.service.clone(),
-            });
+            let backends =
+                explanation
+                    .outcome
+                    .backends()
+                    .iter()
+                    .map(|backend| match &backend.problem {
+                        Some(problem) => {
+                            format!("{}, which fails ({})", backend.service, problem.reason)
+                        }
+                        None => backend.service.clone(),
+                    });
             format!("forwards to {}", Vec::from_iter(backends).join(" and "))
         }
     };

@@ -125,8 +125,9 @@ impl ZoneQueryRouter {
             Some((after, batch)) => preview(&name, &change.before, after, batch),
             None => ZonePreview::default(),
         };
-        let received = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, filter).await;
-        let received = received.map_err(|error| error.to_string())?;
+        let received = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, filter)
+            .await
+            .map_err(|error| error.to_string())?;
         if received.has_stored_resources && !can_write {
             return Err("the change sends it stored resources that it does not have, such as a Secret, which requires permission to write the change".to_owned());
         }
@@ -140,8 +141,10 @@ impl ZoneQueryRouter {
         if query.encoded_len() > MAX_QUERY_BYTES {
             return Err("it would receive more than 4 MiB; plan the change in parts".to_owned());
         }
-        let result = self.query_zone(&zone, new_query(Subject::Plan(query)));
-        let result = result.await.map_err(|problem| problem.detail)?;
+        let result = self
+            .query_zone(&zone, new_query(Subject::Plan(query)))
+            .await
+            .map_err(|problem| problem.detail)?;
         let invalid = |_| "its answer is invalid".to_owned();
         if result.status == 200 {
             return serde_json::from_slice(&result.body).map_err(invalid);

@@ -201,8 +201,9 @@ mod tests {
     #[tokio::test]
     async fn proxy_with_same_name_in_two_zones_is_queried_by_zone_local_name() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(StoreConfig::single("a", dir.path()), None).await;
-        let store = store.unwrap();
+        let store = Store::open(StoreConfig::single("a", dir.path()), None)
+            .await
+            .unwrap();
         let dataplane = |zone: &str, stored: &str| {
             let spec = <Dataplane as torii_resource::Kind>::Spec::default();
             let mut resource = Resource::new::<Dataplane>("default", stored, &spec);

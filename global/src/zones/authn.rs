@@ -70,8 +70,10 @@ impl Authenticator for KdsServerState {
     fn authenticate(&self, head: &Parts) -> Result<AuthenticatedZone, Box<AuthnRejection>> {
         let metadata = MetadataMap::from_headers(head.headers.clone());
         let keys = self.keys.load();
-        let from = head.extensions.get::<PeerInfo>();
-        let from = from.map(|peer| peer.remote.ip());
+        let from = head
+            .extensions
+            .get::<PeerInfo>()
+            .map(|peer| peer.remote.ip());
         let mut time = clock::now();
         if head.uri.path() == RENEWAL_PATH
             && let Some(value) = metadata.get(header::AUTHORIZATION)

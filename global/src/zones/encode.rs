@@ -50,8 +50,10 @@ impl Encoder {
         if let Some(state) = &mut *cache {
             state.advance(&self.store, view.revision());
         }
-        let state = cache.take().filter(|state| state.digest == view.digest());
-        let state = state.unwrap_or_else(|| EncodedState::new(&self.store, scope(variant), &view));
+        let state = cache
+            .take()
+            .filter(|state| state.digest == view.digest())
+            .unwrap_or_else(|| EncodedState::new(&self.store, scope(variant), &view));
         let state = cache.insert(state);
         state.restore_shadowed(&view);
         let snapshot = FullSnapshot {
@@ -244,8 +246,7 @@ pub(super) fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
     // When a zone changes between Kuma and Torii, a resource can get another stored name and keep
     // the name that other zones know.
     for changes in kinds.values_mut().filter(|kind| !kind.removals.is_empty()) {
-        let upserts = changes.upserts.iter().map(|entry| &entry.key);
-        let upserts: BTreeSet<_> = upserts.collect();
+        let upserts: BTreeSet<_> = changes.upserts.iter().map(|entry| &entry.key).collect();
         changes.removals.retain(|key| !upserts.contains(key));
     }
     kinds

@@ -89,8 +89,10 @@ pub(super) fn state(view: &View, zone: &str) -> Option<HoldState> {
 pub(crate) fn has_only_defaults(view: &View) -> bool {
     let cluster_id = view.get(&ResourceKey::of::<Config>("", CLUSTER_ID));
     let first_start = cluster_id.map(|config| config.created.revision);
-    let kinds = KINDS.iter().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
+    let kinds = KINDS
+        .iter()
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
     let mut meshes = view.list(Mesh::DESCRIPTOR.name).peekable();
     meshes.peek().is_some()
         && meshes
@@ -159,8 +161,9 @@ pub(super) async fn register(store: &Store, zone: &str) -> Result<(), Status> {
     let by = format!("zone {zone}");
     let registered = transition(store, zone, &by, |view, state| {
         state.is_none().then(|| initial(view))
-    });
-    let registered = registered.await.map(drop);
+    })
+    .await
+    .map(drop);
     registered.map_err(|error| Status::unavailable(error.to_string()))
 }
 
@@ -223,8 +226,10 @@ pub(crate) async fn adopt(store: &Store, zone: &str, by: &str) -> Result<(), Sto
 /// # Errors
 /// Fails if the store is unavailable.
 pub(super) async fn wait_for_release(store: &Store, zone: &str) -> Result<HoldState, Status> {
-    let view = store.linearizable().await;
-    let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
+    let view = store
+        .linearizable()
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
     let mut watch = store.watch(view.revision());
     drop(view);
     loop {

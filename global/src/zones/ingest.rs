@@ -80,8 +80,9 @@ pub(super) fn plan(
     // Record the mesh placements in the same commit as the Dataplanes, so that the stored state
     // already shows that the zone needs a mesh's keys before the zone asks for them.
     let dataplane = KindName::new(Dataplane::DESCRIPTOR.name);
-    let proxies = transaction.types.get(&dataplane);
-    let proxies = proxies
+    let proxies = transaction
+        .types
+        .get(&dataplane)
         .into_iter()
         .flat_map(|proxies| proxies.upserts.values());
     let meshes: BTreeSet<String> = proxies.map(|proxy| proxy.key.mesh.clone()).collect();

@@ -41,11 +41,14 @@ pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) ->
         zone_view.adapt_changes(batch, &mut changed);
         changed.types
     };
-    let written = batch.changes.iter().filter_map(|change| {
-        let key = scope.key(change.after.as_ref()?)?;
-        Some((change.key.kind.clone(), key))
-    });
-    let written: BTreeSet<_> = written.collect();
+    let written: BTreeSet<_> = batch
+        .changes
+        .iter()
+        .filter_map(|change| {
+            let key = scope.key(change.after.as_ref()?)?;
+            Some((change.key.kind.clone(), key))
+        })
+        .collect();
     let mut preview = ZonePreview {
         changes_filters,
         ..ZonePreview::default()

@@ -23,8 +23,11 @@ pub(super) fn describe(view: &View, rejected: &RejectedResponse) -> String {
         .collect();
     let was_sent = |resource: &Resource| {
         let ResourceKey { mesh, name, .. } = &resource.key;
-        let extra = [label::ZONE, label::NAMESPACE].map(|label| resource.label(label));
-        let extra: Vec<&str> = extra.into_iter().flatten().collect();
+        let extra: Vec<&str> = [label::ZONE, label::NAMESPACE]
+            .map(|label| resource.label(label))
+            .into_iter()
+            .flatten()
+            .collect();
         let hashed = hashed(mesh, resource.display_name(), &extra);
         sent.contains(&(mesh.as_str(), name.as_str()))
             || sent.contains(&(mesh.as_str(), hashed.as_str()))

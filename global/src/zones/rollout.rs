@@ -136,8 +136,8 @@ fn document(change: PlannedChange) -> Result<Document, String> {
     let (key, received) = SyncOrigin::Global.decode_planned(change)?;
     let imported = received
         .map(|resource| SyncOrigin::Global.import(resource))
-        .transpose();
-    let imported = imported.map_err(|error| error.to_string())?;
+        .transpose()
+        .map_err(|error| error.to_string())?;
     Ok(Document {
         key,
         stable: None,

@@ -47,8 +47,9 @@ impl ExcludedResources {
             |resource: &&Resource| !ZoneSelection::from_labels(&resource.labels).contains(zone);
         let meshes = view.list(Mesh::DESCRIPTOR.name).map(|mesh| &**mesh);
         let secrets = view.list(Secret::DESCRIPTOR.name).map(|secret| &**secret);
-        let labeled = secrets.filter(is_out_of_scope);
-        let labeled = labeled.filter_map(|secret| scope.key(secret));
+        let labeled = secrets
+            .filter(is_out_of_scope)
+            .filter_map(|secret| scope.key(secret));
         let required = variant
             .is_torii()
             .then(|| RequiredSecrets::for_zone(zone, view));

@@ -50,8 +50,7 @@ impl RequiredSecrets {
         let placed = meshes.filter(|mesh| {
             let is_named = matches!(ZoneSelection::from_labels(&mesh.labels), ZoneSelection::Named(zones) if zones.contains(zone));
             is_named || mesh_placement::is_placed(view, &mesh.key.name, zone)
-        });
-        let placed = placed.map(|mesh| mesh.key.name.clone()).collect();
+        }).map(|mesh| mesh.key.name.clone()).collect();
         Self::with_placements(zone, placed, view)
     }
 
@@ -168,9 +167,10 @@ fn wire_key(secret: &Resource) -> WireKey {
 /// Returns the resources other than gateways that may reference Secrets of `mesh`.
 fn non_gateway_referrers<'a>(view: &'a View, mesh: &'a str) -> impl Iterator<Item = &'a Resource> {
     let mesh_resource = view.get(&ResourceKey::of::<Mesh>("", mesh));
-    let kinds = KINDS.iter().map(|kind| kind.descriptor.name);
-    let kinds =
-        kinds.filter(|kind| *kind != MeshGateway::DESCRIPTOR.name && may_reference_secrets(kind));
+    let kinds = KINDS
+        .iter()
+        .map(|kind| kind.descriptor.name)
+        .filter(|kind| *kind != MeshGateway::DESCRIPTOR.name && may_reference_secrets(kind));
     let mesh_scoped = kinds.flat_map(move |kind| view.list_in(kind, mesh));
     mesh_resource
         .into_iter()

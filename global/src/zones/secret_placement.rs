@@ -22,25 +22,28 @@ use crate::gateway_api::placement::GatewayPlacement;
 /// Lists every Secret, TLSSecret and OpaqueSecret with the zones that receive it. A Torii zone that receives
 /// only the public part of a signing key is not listed.
 pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
-    let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
-        let name = zone.key.name.as_str();
-        let variant = if was_torii(view, name) {
-            Variant::Torii
-        } else {
-            Variant::Plain
-        };
-        (
-            name,
-            scope(variant),
-            ExcludedResources::for_zone(name, variant, view),
-        )
-    });
-    let zones: Vec<_> = zones.collect();
+    let zones: Vec<_> = view
+        .list(Zone::DESCRIPTOR.name)
+        .map(|zone| {
+            let name = zone.key.name.as_str();
+            let variant = if was_torii(view, name) {
+                Variant::Torii
+            } else {
+                Variant::Plain
+            };
+            (
+                name,
+                scope(variant),
+                ExcludedResources::for_zone(name, variant, view),
+            )
+        })
+        .collect();
     let secrets = view.list(Secret::DESCRIPTOR.name);
     let placements = secrets.map(|secret| {
         let receivers = zones.iter().filter(|(_, scope, excluded)| {
-            let sent = scope.key(secret);
-            let sent = sent.filter(|sent| *sent.name == *secret.key.name);
+            let sent = scope
+                .key(secret)
+                .filter(|sent| *sent.name == *secret.key.name);
             sent.is_some_and(|sent| !excluded.contains(&secret.key.kind, &sent))
         });
         SecretPlacement {

@@ -51,9 +51,10 @@ impl KdsServerState {
     /// Returns the zone that the authentication middleware attached to the request, after checking
     /// its permission.
     pub(super) fn authorize<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
-        let client = request.extensions().get::<AuthenticatedZone>();
-        let client =
-            client.ok_or_else(|| Status::unauthenticated("request is not authenticated"))?;
+        let client = request
+            .extensions()
+            .get::<AuthenticatedZone>()
+            .ok_or_else(|| Status::unauthenticated("request is not authenticated"))?;
         authorize_kds(client)?;
         Ok(client.clone())
     }

@@ -35,8 +35,10 @@ pub(super) fn was_torii(view: &View, zone: &str) -> bool {
 
 /// Returns the names of the Zones that last connected as Kuma zones.
 pub(crate) fn kuma_zones(view: &View) -> Vec<String> {
-    let names = view.list(Zone::DESCRIPTOR.name).map(|zone| &zone.key.name);
-    let names = names.filter(|zone| !was_torii(view, zone) && hold::state(view, zone).is_some());
+    let names = view
+        .list(Zone::DESCRIPTOR.name)
+        .map(|zone| &zone.key.name)
+        .filter(|zone| !was_torii(view, zone) && hold::state(view, zone).is_some());
     names.cloned().collect()
 }
 
@@ -108,8 +110,11 @@ pub(super) async fn admit_kuma(
 ) -> Result<(), Status> {
     let zone = &client.zone;
     // Use a linearizable read, because an attacker may have picked a node that lags behind.
-    let view = zones.store.linearizable().await;
-    let view = view.map_err(|error| Status::unavailable(error.to_string()))?;
+    let view = zones
+        .store
+        .linearizable()
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
     if !was_torii(&view, zone) {
         takeover::cancel(&zones.store, zone)
             .await

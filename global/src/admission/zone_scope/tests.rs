@@ -102,10 +102,10 @@ impl Fixture {
     /// Returns the dependent changes of restricting a Mesh or Secret to `zones`.
     fn restrict(&self, kind: &str, name: &str, zones: &str) -> Result<Vec<Change>, Problem> {
         let view = self.store.view();
-        let stored = view
+        let stored: &Resource = view
             .iter()
-            .find(|resource| resource.key.kind.as_str() == kind && resource.key.name == name);
-        let stored: &Resource = stored.unwrap();
+            .find(|resource| resource.key.kind.as_str() == kind && resource.key.name == name)
+            .unwrap();
         let mut resource = stored.clone();
         let zones = (label::ZONES.to_owned(), zones.to_owned());
         resource.labels.extend([zones]);
@@ -253,14 +253,14 @@ advertisedPort: 10001}, availableServices: [{mesh: m, tags: {kuma.io/service: we
     };
     fixture.store.propose(proposal).await.unwrap();
     let view = fixture.store.view();
-    let written = [("m", "east,west"), ("n", "east,west"), ("open", "north")];
-    let written = written.map(|(name, zones)| {
-        let stored = view.get(&ResourceKey::of::<Mesh>("", name)).unwrap();
-        let mut mesh = Resource::clone(stored);
-        let zones = (label::ZONES.to_owned(), zones.to_owned());
-        mesh.labels.extend([zones]);
-        mesh
-    });
+    let written =
+        [("m", "east,west"), ("n", "east,west"), ("open", "north")].map(|(name, zones)| {
+            let stored = view.get(&ResourceKey::of::<Mesh>("", name)).unwrap();
+            let mut mesh = Resource::clone(stored);
+            let zones = (label::ZONES.to_owned(), zones.to_owned());
+            mesh.labels.extend([zones]);
+            mesh
+        });
     let specs = written.iter().map(|mesh| (&mesh.key, Some(&*mesh.spec)));
     let labels = written.iter().map(|mesh| (&mesh.key, &mesh.labels));
     let after = ProjectedState::new(&view, specs).with_labels(labels);

@@ -33,8 +33,9 @@ fn secret(view: &View, name: &str) -> Option<Vec<u8>> {
 #[tokio::test]
 async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(StoreConfig::single("a", dir.path()), None);
-    let store = store.await.unwrap();
+    let store = Store::open(StoreConfig::single("a", dir.path()), None)
+        .await
+        .unwrap();
     let old = Ca::generate(torii_cluster::init::CA_NAME, now()).unwrap();
     let new = Ca::generate(&next_ca_name(now()), now()).unwrap();
     let old_name = torii_cluster::init::CA_NAME;

@@ -16,8 +16,10 @@ pub(crate) type SentStatuses = BTreeMap<String, Option<StatusMap>>;
 impl StatusAggregate {
     /// Returns what a zone has reported on its newest connection to any node.
     pub(crate) fn zone_objects(&self, zone: &str) -> ZoneObjects {
-        let local = self.local.get(zone);
-        let local = local.map(|local| (&local.state, local.objects.as_ref()));
+        let local = self
+            .local
+            .get(zone)
+            .map(|local| (&local.state, local.objects.as_ref()));
         let remote = self.remote.iter().filter_map(|(node, zones)| {
             let objects = self
                 .remote_objects

@@ -32,8 +32,8 @@ fn gateway(name: &str) -> Resource {
 
 fn zone_gateway(zone: &str, name: &str) -> Resource {
     let mut gateway = gateway(name);
-    let labels = [(label::ORIGIN, "zone"), (label::ZONE, zone)];
-    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let labels = [(label::ORIGIN, "zone"), (label::ZONE, zone)]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     gateway.labels.extend(labels);
     gateway
 }

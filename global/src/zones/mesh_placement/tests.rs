@@ -145,8 +145,10 @@ async fn placement_expires_one_day_after_last_proxy() {
 #[tokio::test]
 async fn external_service_places_mesh_in_its_egress_zone() {
     let document = |text: &str| {
-        let parsed = torii_resource::format::universal::parse(text, "test");
-        let parsed = parsed.unwrap().remove(0).resource;
+        let parsed = torii_resource::format::universal::parse(text, "test")
+            .unwrap()
+            .remove(0)
+            .resource;
         Resource {
             key: parsed.key,
             labels: parsed.labels,

@@ -301,8 +301,7 @@ async fn zone_receives_mesh_keys_only_after_attestation() {
     ];
     fixture.commit(changes).await;
     let is_withheld = || {
-        let placements = secret_placements(&fixture.zones.store.view());
-        let mut placements = placements
+        let mut placements = secret_placements(&fixture.zones.store.view())
             .into_iter()
             .filter(|placement| placement.name == secret.name);
         placements.all(|placement| placement.zones.is_empty())

@@ -19,10 +19,11 @@ async fn in_flight_queries_are_limited_and_abandoned_ones_are_dropped() {
     let fixture = Fixture::new().await;
     let (responses, sent) = mpsc::channel(8);
     let mut client = ZoneStatusClient::new(fixture.channel.clone());
-    let requests = client
+    let mut requests = client
         .stream_queries(zone_request(ReceiverStream::new(sent)))
-        .await;
-    let mut requests = requests.unwrap().into_inner();
+        .await
+        .unwrap()
+        .into_inner();
     let spawn_query = || {
         let streams = fixture.zones.query_streams.clone();
         tokio::spawn(async move { streams.query_zone("east", Query::default()).await })
@@ -76,8 +77,11 @@ async fn kuma_zone_returns_envoy_config_dumps() {
     let fixture = Fixture::new().await;
     let (responses, sent) = mpsc::channel(8);
     let mut client = GlobalKdsServiceClient::new(fixture.channel.clone());
-    let requests = client.stream_xds_configs(zone_request(ReceiverStream::new(sent)));
-    let mut requests = requests.await.unwrap().into_inner();
+    let mut requests = client
+        .stream_xds_configs(zone_request(ReceiverStream::new(sent)))
+        .await
+        .unwrap()
+        .into_inner();
     let spawn_query = |form: ConfigForm| {
         let streams = fixture.zones.query_streams.clone();
         let config = ConfigQuery {
