@@ -344,8 +344,10 @@ impl Engine {
         self.restage(&mut affected);
         self.expect_recorded(view);
         let stored = replica::checkpoint(view);
-        let idle = self.idle_checkpoint.as_ref();
-        let idle = idle.filter(|idle| Some(&idle.stored) == stored.as_ref());
+        let idle = self
+            .idle_checkpoint
+            .as_ref()
+            .filter(|idle| Some(&idle.stored) == stored.as_ref());
         let progress = EngineProgress {
             checkpoint: idle.map(|idle| idle.checkpoint.clone()).or(stored),
             local_revision: view.revision(),

@@ -79,8 +79,9 @@ struct GatewayDataplane {
 
 impl GatewayDataplane {
     fn new(resource: &Arc<Resource>) -> Self {
-        let networking = resource.decode::<Dataplane>().ok();
-        let networking = networking
+        let networking = resource
+            .decode::<Dataplane>()
+            .ok()
             .and_then(|dataplane| dataplane.networking)
             .unwrap_or_default();
         let tags = networking.gateway.unwrap_or_default().tags;

@@ -174,39 +174,41 @@ impl RolloutRunner {
 
     /// Returns the runs of the rollouts in `view`, and continues the `earlier` ones.
     fn load(&self, view: &View, mut earlier: Vec<Run>) -> Vec<Run> {
-        let runs = RunningRollout::in_zone(view).map(|mut rollout| {
-            let id =
-                |rollout: &RunningRollout| (rollout.status.name.clone(), rollout.status.attempt);
-            let found = earlier
-                .iter()
-                .position(|run| id(&run.attempt.rollout) == id(&rollout));
-            let new = || Run {
-                attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
-                failover: FailoverWatch::default(),
-                batch: None,
-                compared_at: None,
-                compared_proxies: Vec::new(),
-                compared_revision: (Revision::ZERO, Instant::now()),
-                comparison: None,
-                logged_state: RolloutZoneState::Unknown,
-            };
-            let mut run = found.map_or_else(new, |at| earlier.swap_remove(at));
-            if run.batch.is_none() || run.attempt.rollout.documents != rollout.documents {
-                let batch = plan::preview(
-                    view,
-                    &self.proxies.planner.protection,
-                    rollout.changes(view),
-                )
-                .map_err(|problem| rollout.error = Some(problem.detail));
-                run.batch = batch.unwrap_or_default().map(Arc::new);
-                (run.compared_at, run.comparison) = (None, None);
-            }
-            run.attempt.verdict = ZoneVerdict::current(view, &rollout.status);
-            run.attempt.stored_choice = ZoneCanaries::current(view, &rollout.status);
-            run.attempt.rollout = rollout;
-            run
-        });
-        let runs: Vec<_> = runs.into_iter().collect();
+        let runs: Vec<_> = RunningRollout::in_zone(view)
+            .map(|mut rollout| {
+                let id = |rollout: &RunningRollout| {
+                    (rollout.status.name.clone(), rollout.status.attempt)
+                };
+                let found = earlier
+                    .iter()
+                    .position(|run| id(&run.attempt.rollout) == id(&rollout));
+                let new = || Run {
+                    attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
+                    failover: FailoverWatch::default(),
+                    batch: None,
+                    compared_at: None,
+                    compared_proxies: Vec::new(),
+                    compared_revision: (Revision::ZERO, Instant::now()),
+                    comparison: None,
+                    logged_state: RolloutZoneState::Unknown,
+                };
+                let mut run = found.map_or_else(new, |at| earlier.swap_remove(at));
+                if run.batch.is_none() || run.attempt.rollout.documents != rollout.documents {
+                    let batch = plan::preview(
+                        view,
+                        &self.proxies.planner.protection,
+                        rollout.changes(view),
+                    )
+                    .map_err(|problem| rollout.error = Some(problem.detail));
+                    run.batch = batch.unwrap_or_default().map(Arc::new);
+                    (run.compared_at, run.comparison) = (None, None);
+                }
+                run.attempt.verdict = ZoneVerdict::current(view, &rollout.status);
+                run.attempt.stored_choice = ZoneCanaries::current(view, &rollout.status);
+                run.attempt.rollout = rollout;
+                run
+            })
+            .collect();
         if runs.is_empty() {
             self.traffic.stop();
         }
@@ -369,7 +371,6 @@ impl RolloutRunner {
                     verdict.key.name != name
                         && view.get(&RunningRollout::key(&verdict.key.name)).is_none()
                 })
-                .into_iter()
                 .collect();
             others.sort_by_key(|verdict| Reverse(verdict.modified.revision));
             let expired = others

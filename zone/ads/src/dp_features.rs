@@ -101,11 +101,11 @@ pub fn host_addresses(metadata: Option<&Struct>) -> Arc<[IpAddr]> {
     let list = metadata.map_or("", |metadata| {
         text_field(metadata, &["dynamicMetadata", HOST_ADDRESSES_KEY])
     });
-    let addresses = list
+    let addresses: Option<Arc<[IpAddr]>> = list
         .split(',')
         .take(MAX_HOST_ADDRESSES + 1)
-        .map(|address| address.parse().ok());
-    let addresses: Option<Arc<[IpAddr]>> = addresses.collect();
+        .map(|address| address.parse().ok())
+        .collect();
     addresses
         .filter(|addresses| addresses.len() <= MAX_HOST_ADDRESSES)
         .unwrap_or_default()
@@ -116,8 +116,11 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
         let path = text_field(metadata, keys);
         (!path.is_empty() && !path.contains(char::is_control)).then(|| Arc::from(path))
     };
-    let port = text_field(metadata, &["dataplane.admin.port"]).parse().ok();
-    let port = port.filter(|port| *port > 0).map(AdminAddress::Port);
+    let port = text_field(metadata, &["dataplane.admin.port"])
+        .parse()
+        .ok()
+        .filter(|port| *port > 0)
+        .map(AdminAddress::Port);
     let files = path(&["metricsCertPath"]).zip(path(&["metricsKeyPath"]));
     let policy_socket = path(&["dynamicMetadata", "torii.policySocket"]);
     AgentTelemetry {
@@ -171,11 +174,12 @@ fn parse_extra_addresses(metadata: &Struct) -> Arc<[IpAddr]> {
 
 /// Parses the comma-separated ports and port ranges, and skips invalid ones.
 fn parse_excluded_ports(metadata: &Struct) -> Arc<[RangeInclusive<u16>]> {
-    let ranges = text_field(metadata, &["dynamicMetadata", EXCLUDED_PORTS_KEY]).split(',');
-    let ranges = ranges.filter_map(|range| {
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        Some(first.parse().ok()?..=last.parse().ok()?)
-    });
+    let ranges = text_field(metadata, &["dynamicMetadata", EXCLUDED_PORTS_KEY])
+        .split(',')
+        .filter_map(|range| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            Some(first.parse().ok()?..=last.parse().ok()?)
+        });
     ranges.take(MAX_EXCLUDED_RANGES).collect()
 }
 
@@ -246,8 +250,8 @@ mod tests {
             ("features", features),
             ("dataplane.dns.port", text(port)),
             ("workdir", text(dir)),
-        ];
-        let fields = fields.map(|(key, value)| (key.to_owned(), value));
+        ]
+        .map(|(key, value)| (key.to_owned(), value));
         let metadata = Struct {
             fields: fields.into_iter().collect(),
         };

@@ -43,8 +43,9 @@ impl EnvoyAdmin {
 
     /// Returns whether Envoy's health check passes, or `None` if it is not initialized or does not respond.
     pub(crate) async fn passes_health_check(&self) -> Option<bool> {
-        let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new());
-        let response = response.await.ok()?;
+        let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new())
+            .await
+            .ok()?;
         let passes = response.status().is_success();
         // The body is the name of the server's state.
         (passes || response.body().starts_with(b"DRAINING")).then_some(passes)

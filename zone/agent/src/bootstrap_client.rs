@@ -120,11 +120,13 @@ async fn try_fetch(
     request: &ProxyRequest,
 ) -> Result<Result<HttpResponse, String>, DataplaneError> {
     // The xDS stream to the same port never uses a proxy either.
-    let transport = HttpTransport::new(zone, &request.ca_cert, &ConnectVia::Direct);
-    let transport = transport.map_err(|error| DataplaneError::Flag {
-        flag: "--ca-cert-file",
-        reason: error.to_string(),
-    })?;
+    let transport =
+        HttpTransport::new(zone, &request.ca_cert, &ConnectVia::Direct).map_err(|error| {
+            DataplaneError::Flag {
+                flag: "--ca-cert-file",
+                reason: error.to_string(),
+            }
+        })?;
     let body = serde_json::to_vec(request).map_err(|error| DataplaneError::Flag {
         flag: "--dataplane-file",
         reason: error.to_string(),

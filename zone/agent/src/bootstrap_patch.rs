@@ -56,11 +56,13 @@ pub(crate) fn patch_bootstrap(
     }
     let clusters =
         get_path(&mut document, "/staticResources/clusters").and_then(Value::as_array_mut);
-    let xds_cluster = clusters.into_iter().flatten().find(|cluster| {
-        let name = cluster.get("name").and_then(Value::as_str);
-        name.is_some_and(|name| XDS_CLUSTER_NAMES.contains(&name))
-    });
-    let xds_cluster = xds_cluster
+    let xds_cluster = clusters
+        .into_iter()
+        .flatten()
+        .find(|cluster| {
+            let name = cluster.get("name").and_then(Value::as_str);
+            name.is_some_and(|name| XDS_CLUSTER_NAMES.contains(&name))
+        })
         .and_then(Value::as_object_mut)
         .ok_or("no xDS cluster found")?;
     let name = xds_cluster.get("name").cloned();

@@ -155,16 +155,15 @@ impl FailureCounts {
     fn changed_filter(&self, counters: &BTreeMap<String, u64>) -> Option<String> {
         let changed = counters
             .iter()
-            .filter(|(cluster, count)| self.counters.get(*cluster) != Some(count));
-        let changed = changed.map(|(cluster, _)| cluster.clone());
+            .filter(|(cluster, count)| self.counters.get(*cluster) != Some(count))
+            .map(|(cluster, _)| cluster.clone());
         // No counter changes when a health check recovers, so always poll clusters with failing
         // checks.
         let unhealthy = self
             .unreported
             .iter()
-            .filter(|(_, stats)| stats.failed_health_check);
-        let unhealthy =
-            unhealthy.map(|((cluster, _), _)| name_pattern(service_of_cluster(cluster)));
+            .filter(|(_, stats)| stats.failed_health_check)
+            .map(|((cluster, _), _)| name_pattern(service_of_cluster(cluster)));
         let names: BTreeSet<String> = changed.chain(unhealthy).collect();
         if names.is_empty() {
             return None;

@@ -93,8 +93,9 @@ fn search(
     }
     let name = explicit.unwrap_or_else(|| Path::new("envoy"));
     let path = path.unwrap_or_default();
-    let on_path = env::split_paths(&path).filter(|dir| dir.is_absolute());
-    let on_path = on_path.map(|dir| dir.join(name));
+    let on_path = env::split_paths(&path)
+        .filter(|dir| dir.is_absolute())
+        .map(|dir| dir.join(name));
     let dirs = current_exe.ancestors().skip(1);
     let sibling = dirs.clone().take(1).map(|dir| dir.join(name));
     let installed = dirs.map(|dir| dir.join(".envoy/bin").join(name));

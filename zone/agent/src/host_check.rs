@@ -99,8 +99,7 @@ impl ExpectedRedirection {
         let bypassed = self
             .inbounds
             .iter()
-            .filter(|inbound| excluded.iter().any(|ports| ports.contains(inbound.port)));
-        let bypassed = bypassed.map(|RedirectedInbound { index, port, .. }| {
+            .filter(|inbound| excluded.iter().any(|ports| ports.contains(inbound.port))).map(|RedirectedInbound { index, port, .. }| {
             format!(
                 "transparent proxy rules exclude port {port} of networking.inbound[{index}], so mTLS and TrafficPermissions do not \
                  apply to it and clients that use mTLS fail; rerun `torii install transparent-proxy` without excluding it"

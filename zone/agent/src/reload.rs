@@ -50,8 +50,7 @@ pub(crate) struct ReloadSocket(Option<UnixListener>);
 impl ReloadSocket {
     /// Listens for this process. After a failure, which is logged, only SIGHUP reloads it.
     pub(crate) fn listen() -> Self {
-        let listener = UnixListener::bind(socket_name(std::process::id()));
-        let listener = listener.inspect_err(|error| {
+        let listener = UnixListener::bind(socket_name(std::process::id())).inspect_err(|error| {
             tracing::warn!(%error, "failed to listen for `torii dp reload`; use SIGHUP");
         });
         Self(listener.ok())

@@ -200,8 +200,8 @@ impl StartingProxy {
                 values
                     .into_iter()
                     .map(move |value| (key.to_owned(), value.to_owned()))
-            });
-        let tags = tags.collect();
+            })
+            .collect();
         let networking = spec.networking.unwrap_or_default();
         let expected = ExpectedRedirection::new(&networking);
         let ports = networking.transparent_proxying.unwrap_or_default();

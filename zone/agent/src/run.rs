@@ -274,8 +274,8 @@ impl AgentFlags {
             credentials,
             EnvoyAdmin::new(&admin),
             cache,
-        );
-        let xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
+        )
+        .map_err(|error| DataplaneError::WorkDir {
             path: xds_socket,
             source: io::Error::other(error),
         })?;
@@ -289,11 +289,12 @@ impl AgentFlags {
                 traffic.watch_overload(EnvoyAdmin::new(&admin), &request.resources);
             }
         }
-        let policy_services = policy_socket.map(|path| {
-            PolicyServices::start(&path, &xds_proxy, request.node())
-                .map_err(|source| DataplaneError::WorkDir { path, source })
-        });
-        let policy_services = policy_services.transpose()?;
+        let policy_services = policy_socket
+            .map(|path| {
+                PolicyServices::start(&path, &xds_proxy, request.node())
+                    .map_err(|source| DataplaneError::WorkDir { path, source })
+            })
+            .transpose()?;
         let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
                 server: dns_server,
@@ -455,8 +456,7 @@ struct PreparedProxy {
 
 /// Starts the access log pipe. Failure is not fatal because Envoy can run without it.
 fn start_access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
-    let started = AccessLogs::start(dir, proxy);
-    let started = started.inspect_err(|error| {
+    let started = AccessLogs::start(dir, proxy).inspect_err(|error| {
         tracing::warn!(%error, "failed to create the access log pipe; TCP logging backends will receive no logs");
     });
     started.ok()
@@ -489,8 +489,10 @@ fn system_ca_path() -> String {
         Ok(path) if !path.is_empty() => vec![path],
         _ => PATHS.map(str::to_owned).into(),
     };
-    let mut found = found.iter().map(Path::new);
-    let found = found.find(|path| std::fs::File::open(path).is_ok());
+    let found = found
+        .iter()
+        .map(Path::new)
+        .find(|path| std::fs::File::open(path).is_ok());
     found.map(absolute_path).unwrap_or_default()
 }
 

@@ -233,8 +233,10 @@ async fn report(
     };
     reports.send(first).await.map_err(|_| closed())?;
     let mut client = ProxyTrafficClient::new(zone);
-    let acks = client.report_proxy_traffic(ReceiverStream::new(queue));
-    let mut acks = acks.await?.into_inner();
+    let mut acks = client
+        .report_proxy_traffic(ReceiverStream::new(queue))
+        .await?
+        .into_inner();
     acks.message().await?.ok_or_else(closed)?;
     let mut interval = tokio::time::interval(REPORT_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Skip);

@@ -54,8 +54,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     for port in [torii_port, dnsmasq_port] {
         wait_until_ready(port)?;
     }
-    let rounds = std::env::var("TORII_BENCH_ROUNDS").ok();
-    let rounds = rounds.and_then(|text| text.parse().ok()).unwrap_or(7);
+    let rounds = std::env::var("TORII_BENCH_ROUNDS")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(7);
     let mut p99 = Vec::new();
     let mut per_second = Vec::new();
     println!("round  p99 µs: torii dnsmasq  answers/s: torii dnsmasq");
@@ -99,14 +101,15 @@ fn address(number: u32) -> Ipv4Addr {
 
 /// Runs the DNS server as `torii dp run` does and prints its port.
 fn serve() -> Result<(), Box<dyn Error>> {
-    let records = (0..HOSTNAME_COUNT).map(|number| {
-        format!(
-            "{{\"name\":\"{}\",\"ips\":[\"{}\"]}}",
-            name(number),
-            address(number)
-        )
-    });
-    let records: Vec<String> = records.collect();
+    let records: Vec<String> = (0..HOSTNAME_COUNT)
+        .map(|number| {
+            format!(
+                "{{\"name\":\"{}\",\"ips\":[\"{}\"]}}",
+                name(number),
+                address(number)
+            )
+        })
+        .collect();
     let table = DnsTable::parse(format!("{{\"records\":[{}]}}", records.join(",")).as_bytes())?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -255,25 +258,26 @@ fn p99_latency(port: u16) -> Result<f64, Box<dyn Error>> {
 /// Returns the responses per second for clients that keep a window of queries in flight.
 fn throughput(port: u16) -> Result<f64, Box<dyn Error>> {
     let start = Instant::now();
-    let clients = (0..CLIENTS).map(|first| {
-        std::thread::spawn(move || {
-            let client = Client::new(port)?;
-            let mut sequence = first * 5000;
-            for _ in 0..QUERIES_IN_FLIGHT {
-                client.send_query(sequence)?;
-                sequence += 1;
-            }
-            let mut answers = 0_u32;
-            while start.elapsed() < THROUGHPUT_DURATION {
-                client.recv_response()?;
-                client.send_query(sequence)?;
-                sequence += 1;
-                answers += 1;
-            }
-            Ok::<_, std::io::Error>(answers)
+    let clients: Vec<_> = (0..CLIENTS)
+        .map(|first| {
+            std::thread::spawn(move || {
+                let client = Client::new(port)?;
+                let mut sequence = first * 5000;
+                for _ in 0..QUERIES_IN_FLIGHT {
+                    client.send_query(sequence)?;
+                    sequence += 1;
+                }
+                let mut answers = 0_u32;
+                while start.elapsed() < THROUGHPUT_DURATION {
+                    client.recv_response()?;
+                    client.send_query(sequence)?;
+                    sequence += 1;
+                    answers += 1;
+                }
+                Ok::<_, std::io::Error>(answers)
+            })
         })
-    });
-    let clients: Vec<_> = clients.collect();
+        .collect();
     let mut answers = 0;
     for client in clients {
         answers += client.join().map_err(|_| "client thread panicked")??;

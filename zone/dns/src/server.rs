@@ -100,8 +100,8 @@ impl DnsServer {
         let local_addresses = self
             .udp
             .iter()
-            .filter_map(|socket| socket.local_addr().ok());
-        let local_addresses = local_addresses.collect();
+            .filter_map(|socket| socket.local_addr().ok())
+            .collect();
         let resolver = Arc::new(Resolver {
             table: sources.table,
             refresh: sources.refresh,
@@ -168,8 +168,7 @@ impl Resolver {
             return servfail(packet);
         };
         let table = self.table.borrow();
-        let rewritten = table.as_deref();
-        let rewritten = rewritten.and_then(|table| {
+        let rewritten = table.as_deref().and_then(|table| {
             resolve_mesh_cname(packet, &answer, table, self.is_reachable, transport)
         });
         rewritten.unwrap_or(answer)

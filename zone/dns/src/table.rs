@@ -119,8 +119,7 @@ impl Suffix {
     /// # Errors
     /// Returns an error if `name` is not a valid DNS name.
     pub fn authoritative(name: &str) -> Result<Self, String> {
-        let parsed = wire::parse_name(name.trim_start_matches('.'));
-        let parsed = parsed.ok_or_else(|| {
+        let parsed = wire::parse_name(name.trim_start_matches('.')).ok_or_else(|| {
             format!("invalid DNS suffix {name:?}: expected a name such as mesh or mesh.example.com")
         })?;
         Ok(Self {

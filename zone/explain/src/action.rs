@@ -110,8 +110,11 @@ impl MatchedRoute<'_> {
         let original = headers.clone();
         let first = forward.backends.first().map(|backend| &backend.target);
         // The tags header is handled before the rule's mutations.
-        let fault = forward.traffic.fault.as_ref();
-        let fault = fault.map(ir::FaultInjection::applied_tag);
+        let fault = forward
+            .traffic
+            .fault
+            .as_ref()
+            .map(ir::FaultInjection::applied_tag);
         let tags = format!("{}{}", self.table.tags_header, fault.unwrap_or_default());
         let tags = if first.is_some_and(ir::Target::is_external) {
             None

@@ -72,10 +72,13 @@ fn parse(secret: &ir::Secret, now: Option<i64>) -> Option<ParsedCertificate<'_>>
     let SecretContent::Certificate(certificate) = &secret.content else {
         return None;
     };
-    let blocks = Pem::iter_from_buffer(certificate.chain.as_bytes());
-    let blocks: Vec<Pem> = blocks.map_while(Result::ok).collect();
-    let chain = blocks.iter().filter_map(|block| block.parse_x509().ok());
-    let chain: Vec<_> = chain.collect();
+    let blocks: Vec<Pem> = Pem::iter_from_buffer(certificate.chain.as_bytes())
+        .map_while(Result::ok)
+        .collect();
+    let chain: Vec<_> = blocks
+        .iter()
+        .filter_map(|block| block.parse_x509().ok())
+        .collect();
     let names = chain.first()?.subject_alternative_name().ok().flatten();
     let names = names.iter().flat_map(|names| &names.value.general_names);
     let hosts = names.filter_map(|name| match name {

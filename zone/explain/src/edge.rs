@@ -178,9 +178,10 @@ impl<'a> PolicyNode<'a> {
                 )
             }
             Self::Addresses(rule) => {
-                let parts = [("in", &rule.allow), ("outside", &rule.deny)].into_iter();
-                let parts = parts.filter(|(_, ranges)| !ranges.is_empty());
-                let parts = parts.map(|(place, ranges)| format!("{place} {}", list(ranges, ", ")));
+                let parts = [("in", &rule.allow), ("outside", &rule.deny)]
+                    .into_iter()
+                    .filter(|(_, ranges)| !ranges.is_empty())
+                    .map(|(place, ranges)| format!("{place} {}", list(ranges, ", ")));
                 format!("requires an address {}", list(parts, " and "))
             }
             Self::Cors(_) => "answers CORS preflights and sets CORS headers".to_owned(),

@@ -16,9 +16,10 @@ pub(crate) struct HealthCheck<'a> {
 impl<'a> HealthCheck<'a> {
     /// Returns `None` if the request is not one.
     pub(crate) fn of(host: &'a ir::VirtualHost, headers: &Headers) -> Option<Self> {
-        let endpoint = host.health.as_deref();
-        let endpoint =
-            endpoint.filter(|endpoint| *endpoint.path == *query::without(&headers.path))?;
+        let endpoint = host
+            .health
+            .as_deref()
+            .filter(|endpoint| *endpoint.path == *query::without(&headers.path))?;
         let name = host_and_port(&headers.authority).0.to_ascii_lowercase();
         let condition = endpoint.condition(&name)?;
         Some(Self {
@@ -41,8 +42,13 @@ impl<'a> HealthCheck<'a> {
             });
         let (status, cause) = match answer {
             HealthAnswer::Healthy => {
-                let paths = self.condition.rules().iter().map(|rule| &*rule.path);
-                let paths = paths.collect::<Vec<_>>().join(" and ");
+                let paths = self
+                    .condition
+                    .rules()
+                    .iter()
+                    .map(|rule| &*rule.path)
+                    .collect::<Vec<_>>()
+                    .join(" and ");
                 (200, format!("this zone can serve {paths}"))
             }
             HealthAnswer::Drained => (503, "the zone is drained".to_owned()),

@@ -90,10 +90,12 @@ fn evaluate_request(
     explanation.address = Some(SocketAddr::new(address, port).to_string());
 
     let dataplane = ResourceKey::of::<kinds::Dataplane>(&view.proxy.id.mesh, &view.proxy.id.name);
-    let configured = outbounds(&view.proxy, &dataplane, report);
-    let configured = configured.into_iter().find(|item| {
-        item.port == u32::from(port) && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
-    });
+    let configured = outbounds(&view.proxy, &dataplane, report)
+        .into_iter()
+        .find(|item| {
+            item.port == u32::from(port)
+                && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
+        });
     let address_text = address.to_string();
     let mut entries = view
         .outbound
@@ -300,8 +302,10 @@ fn route_outcome(
             return refused(&format!("{reason}, so the sidecar answers {status}"));
         }
         Some((_, ir::Action::Forward(forward))) => {
-            let clusters = destinations.iter().filter_map(cluster);
-            let clusters = clusters.map(|node| (&node.cluster, node.endpoints.as_ref()));
+            let clusters = destinations
+                .iter()
+                .filter_map(cluster)
+                .map(|node| (&node.cluster, node.endpoints.as_ref()));
             let method = &explanation.request.method;
             let limits = limits::for_route(&forward.traffic, &clusters.collect::<Vec<_>>(), method);
             // Only those that a targetRef policy contributes to are shown.

@@ -89,8 +89,9 @@ fn locate<'a>(
     request: &GatewayRequest,
     chains: &mut ChainIndexes<'a>,
 ) -> Option<Located<'a>> {
-    let listener = select::listener(request, &gateway.listeners).value;
-    let listener = listener.filter(|listener| select::tls_mismatch(request, listener).is_none())?;
+    let listener = select::listener(request, &gateway.listeners)
+        .value
+        .filter(|listener| select::tls_mismatch(request, listener).is_none())?;
     let chain = chains
         .entry(address(listener))
         .or_insert_with(|| select::ChainIndex::new(&listener.chains))
@@ -224,8 +225,12 @@ pub fn sampled_routes(
         let Some(rule) = evaluation.rule else {
             continue;
         };
-        let services = evaluation.outcome.backends().iter();
-        let services: BTreeSet<_> = services.map(|backend| &backend.service).collect();
+        let services: BTreeSet<_> = evaluation
+            .outcome
+            .backends()
+            .iter()
+            .map(|backend| &backend.service)
+            .collect();
         let only = if services.len() == 1 {
             services.first()
         } else {
@@ -408,8 +413,9 @@ impl<'a> Comparison<'a> {
         old: Option<&Located<'a>>,
         new: Option<&Located<'a>>,
     ) -> Option<(AnswerChange, [Option<&'a ir::Route>; 2])> {
-        let known = old.map(|old| self.matcher.recall(old, sample.route));
-        let known = known.unwrap_or_default();
+        let known = old
+            .map(|old| self.matcher.recall(old, sample.route))
+            .unwrap_or_default();
         let [unrouted_before, unrouted_after] = self
             .gateways
             .map(|gateway| move || Answer::without_host(gateway, request));
@@ -423,11 +429,13 @@ impl<'a> Comparison<'a> {
                 let (route, others) = self.matcher.predict(new, &known);
                 new_route = route;
                 let after = self.settings.answer(new, route);
-                let others = others.into_iter().filter_map(|(route, unknown)| {
-                    let answer = self.settings.answer(new, Some(route));
-                    (answer != after).then_some((answer, unknown))
-                });
-                let others: Vec<_> = others.collect();
+                let others: Vec<_> = others
+                    .into_iter()
+                    .filter_map(|(route, unknown)| {
+                        let answer = self.settings.answer(new, Some(route));
+                        (answer != after).then_some((answer, unknown))
+                    })
+                    .collect();
                 (after, others)
             }
         };

@@ -24,10 +24,11 @@ pub(crate) fn describe_tracing(tracing: &ir::Tracing, collector: &ir::Collector)
     let share = [tracing.sampling, tracing.random_sampling]
         .into_iter()
         .flatten();
-    let sources = [&tracing.source]
+    let sources: Vec<_> = [&tracing.source]
         .into_iter()
-        .chain(&tracing.sampling_sources);
-    let sources: Vec<_> = sources.map(describe_source).collect();
+        .chain(&tracing.sampling_sources)
+        .map(describe_source)
+        .collect();
     format!(
         "up to {} % of requests are traced to {} port {} ({})",
         share.fold(100.0, f64::min),

@@ -84,10 +84,10 @@ pub fn select_translated<T>(
     request: &GatewayRequest,
 ) -> Result<T, GatewaySelectorError> {
     if found.len() > 1 {
-        let ranks = found
+        let ranks: BTreeMap<_, _> = found
             .iter()
-            .filter_map(|(name, view)| Some((name.clone(), rank(&translate(view), request)?)));
-        let ranks: BTreeMap<_, _> = ranks.collect();
+            .filter_map(|(name, view)| Some((name.clone(), rank(&translate(view), request)?)))
+            .collect();
         let Some(best) = ranks.values().max() else {
             return Err(GatewaySelectorError::NoListener(
                 found.into_keys().collect(),

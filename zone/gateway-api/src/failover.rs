@@ -232,10 +232,14 @@ impl FailoverTable {
     /// Returns the ports of a Gateway in `zones`, the preferred one first.
     pub(crate) fn ports_in(&self, gateway: &NamespacedName, zones: &ZoneList) -> Vec<&RemotePort> {
         let mesh = self.gateways.get(gateway).map(|failover| &failover.mesh);
-        let ports = self.ports.values().map(Arc::as_ref).filter(|port| {
-            port.gateway == *gateway && Some(&port.mesh) == mesh && zones.contains(&port.zone)
-        });
-        let mut ports: Vec<_> = ports.collect();
+        let mut ports: Vec<_> = self
+            .ports
+            .values()
+            .map(Arc::as_ref)
+            .filter(|port| {
+                port.gateway == *gateway && Some(&port.mesh) == mesh && zones.contains(&port.zone)
+            })
+            .collect();
         if let ZoneList::Named(names) = zones {
             ports.sort_by_key(|port| names.iter().position(|name| **name == *port.zone));
         }
@@ -284,13 +288,15 @@ impl FailoverTable {
             let usable = offers.into_iter().filter(|(port, offer)| {
                 offer.ready && !port.addresses.is_empty() && !self.drained.contains(&port.zone)
             });
-            let ready = usable.zip(1..).map(|((port, _), rank)| RemoteZone {
-                zone: port.zone.clone(),
-                priority: if allowed == ZoneList::Any { 1 } else { rank },
-                addresses: port.addresses.clone(),
-                port: port.port,
-            });
-            let ready = ready.collect();
+            let ready = usable
+                .zip(1..)
+                .map(|((port, _), rank)| RemoteZone {
+                    zone: port.zone.clone(),
+                    priority: if allowed == ZoneList::Any { 1 } else { rank },
+                    addresses: port.addresses.clone(),
+                    port: port.port,
+                })
+                .collect();
             Box::new(ServiceZones { allowed, ready })
         });
         Some(service)
@@ -387,8 +393,8 @@ impl RouteBackends<'_, '_> {
         if self.failovers().next().is_none() {
             return false;
         }
-        let inputs = [ResolverInput::Offers, ResolverInput::BackendTls];
-        let inputs = inputs.map(|input| input(used.service.clone()));
+        let inputs = [ResolverInput::Offers, ResolverInput::BackendTls]
+            .map(|input| input(used.service.clone()));
         self.reader.inputs.extend(inputs);
         let objects = self.reader.objects;
         why_unsupported(used, objects, self.policies).is_none()

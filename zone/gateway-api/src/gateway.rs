@@ -153,8 +153,11 @@ impl ListenerOwner {
     /// Lets routes attach, and accepts the object if any of its listeners is valid.
     fn accept(&mut self, is_valid: fn(&CheckedListener) -> bool) {
         let listeners = &self.listeners;
-        let invalid = listeners.iter().filter(|listener| !is_valid(listener));
-        let invalid: Vec<_> = invalid.map(|listener| &*listener.rules.name).collect();
+        let invalid: Vec<_> = listeners
+            .iter()
+            .filter(|listener| !is_valid(listener))
+            .map(|listener| &*listener.rules.name)
+            .collect();
         let is_accepted = invalid.len() < listeners.len();
         let message = format!(
             "invalid listeners: {}; see their conditions",

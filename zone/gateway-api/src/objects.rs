@@ -156,8 +156,10 @@ impl<T> ObjectTable<T> {
         &'a self,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> {
-        let names = self.by_name.iter_from(NamespacedName::new(namespace, ""));
-        let names = names.take_while(move |(name, _)| *name.namespace == *namespace);
+        let names = self
+            .by_name
+            .iter_from(NamespacedName::new(namespace, ""))
+            .take_while(move |(name, _)| *name.namespace == *namespace);
         names.filter_map(|(_, key)| self.by_key.get(key))
     }
 }
@@ -231,8 +233,7 @@ impl ObjectChange {
         convert: impl FnOnce(K::Spec) -> T,
     ) -> Option<ApiObject<T>> {
         let resource = resource?;
-        let spec = K::decode(&resource.spec);
-        let spec = spec
+        let spec = K::decode(&resource.spec)
             .map_err(|error| self.error = Some(error.to_string()))
             .ok()?;
         Some(ApiObject::new::<K>(resource, convert(spec)))

@@ -249,8 +249,11 @@ impl GatewayResolver {
     }
 
     fn update_class(&mut self, key: &ResourceKey) {
-        let class = self.objects.classes.get(key);
-        let class = class.filter(|class| class.spec.is_own);
+        let class = self
+            .objects
+            .classes
+            .get(key)
+            .filter(|class| class.spec.is_own);
         let status = class.map(|class| ObjectStatus {
             observed_generation: class.meta.generation,
             conditions: vec![if let Some(cause) = class.unknown.in_object() {
@@ -286,8 +289,11 @@ impl GatewayResolver {
 
     fn update_policy(&mut self, key: &ResourceKey) {
         let mut reader = ObjectReader::new(&self.objects);
-        let policy = self.objects.policies.get(key);
-        let policy = policy.map(|policy| CheckedTlsPolicy::new(policy, &mut reader));
+        let policy = self
+            .objects
+            .policies
+            .get(key)
+            .map(|policy| CheckedTlsPolicy::new(policy, &mut reader));
         self.policy_inputs.set(key, reader.inputs);
         for service in self.policies.put(key, policy) {
             let input = ResolverInput::BackendTls(service.clone());
@@ -301,8 +307,8 @@ impl GatewayResolver {
         let first = ServicePortUse::new(service.clone(), 0, BackendUse::Http);
         let users = self
             .service_users
-            .range((first, NamespacedName::default())..);
-        let users = users.map(|(user, _)| user);
+            .range((first, NamespacedName::default())..)
+            .map(|(user, _)| user);
         users.take_while(move |(used, _)| used.service == *service)
     }
 

@@ -81,8 +81,11 @@ impl CheckedRules {
                         .first()
                         .and_then(|rule| rule.name.as_deref())
                         .map(Box::from);
-                    let references = rules.iter().take(1).flat_map(|rule| &rule.backend_refs);
-                    let mut references = references.enumerate();
+                    let mut references = rules
+                        .iter()
+                        .take(1)
+                        .flat_map(|rule| &rule.backend_refs)
+                        .enumerate();
                     resolved.backends = references
                         .clone()
                         .filter_map(|(index, spec)| backend(index, spec, field, backends))
@@ -208,8 +211,12 @@ fn is_protected(
         return true;
     }
     for parent in backends.parents {
-        let gateway = backends.reader.objects.gateways.find(&parent.gateway, true);
-        let gateway = gateway.map(|gateway| &gateway.meta.key);
+        let gateway = backends
+            .reader
+            .objects
+            .gateways
+            .find(&parent.gateway, true)
+            .map(|gateway| &gateway.meta.key);
         for key in gateway.into_iter().chain([&parent.key]) {
             backends
                 .reader

@@ -79,9 +79,11 @@ fn selector(resource: &Resource) -> Option<CompactMap> {
         return Some(CompactMap::default());
     };
     let (_, selector) = spec.provider.zip(spec.selector)?;
-    let labels = selector.get("dataplane")?["matchLabels"].as_object();
-    let labels = labels.into_iter().flatten();
-    let labels = labels.filter_map(|(key, value)| Some((key.as_str(), Value::as_str(value)?)));
+    let labels = selector.get("dataplane")?["matchLabels"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter_map(|(key, value)| Some((key.as_str(), Value::as_str(value)?)));
     Some(labels.collect())
 }
 

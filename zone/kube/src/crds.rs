@@ -129,8 +129,12 @@ fn definition(
     };
     let plural = plural(kind);
     // Skip short names that equal the plural. Some are just the REST plural without dashes.
-    let short_names = kind.short_names.iter().filter(|name| **name != plural);
-    let short_names: Vec<_> = short_names.map(|name| (*name).to_owned()).collect();
+    let short_names: Vec<_> = kind
+        .short_names
+        .iter()
+        .filter(|name| **name != plural)
+        .map(|name| (*name).to_owned())
+        .collect();
     let scope = if kind.namespaced {
         "Namespaced"
     } else {

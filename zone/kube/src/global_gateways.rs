@@ -173,8 +173,11 @@ impl GatewayCopier {
         }
         let is_stale =
             |id: &NamespacedName| !wanted.contains_key(id) || self.refusal(&id.0).is_some();
-        let stale = copies.into_iter().flatten().filter(|(id, _)| is_stale(id));
-        let stale = stale.filter(|(_, copy)| copy.metadata.deletion_timestamp.is_none());
+        let stale = copies
+            .into_iter()
+            .flatten()
+            .filter(|(id, _)| is_stale(id))
+            .filter(|(_, copy)| copy.metadata.deletion_timestamp.is_none());
         for (id, copy) in stale.collect::<Vec<_>>() {
             if let Err(error) = self.delete(copy).await {
                 tracing::warn!(

@@ -104,11 +104,13 @@ impl NodeTracker {
 
     /// Records the current reachability of the members.
     fn update(&mut self, members: &[MemberInfo], now: Instant) {
-        let unreachable = members.iter().filter(|member| !member.reachable);
-        let unreachable = unreachable.map(|member| {
-            let since = self.unreachable_since.get(&member.name);
-            (member.name.clone(), since.copied().unwrap_or(now))
-        });
+        let unreachable = members
+            .iter()
+            .filter(|member| !member.reachable)
+            .map(|member| {
+                let since = self.unreachable_since.get(&member.name);
+                (member.name.clone(), since.copied().unwrap_or(now))
+            });
         self.unreachable_since = unreachable.collect();
         self.rejoining.retain(|node| {
             self.unreachable_since
@@ -181,8 +183,11 @@ async fn reconcile(
     let is_healthy = |node: &str| tracker.is_healthy(node, &members, polled_at);
     let to_message = |error| ApiError::from(error).to_string();
     let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
-    let current = secrets.get_opt(SECRET_NAME).await.map_err(to_message)?;
-    let current = current.unwrap_or_default();
+    let current = secrets
+        .get_opt(SECRET_NAME)
+        .await
+        .map_err(to_message)?
+        .unwrap_or_default();
     let mut expirations = token_expirations(&current);
     let mut data = current.data.unwrap_or_default();
     expirations.retain(|node, _| data.contains_key(node));
@@ -204,13 +209,14 @@ async fn reconcile(
         let services = Api::<Service>::namespaced(client.clone(), namespace);
         let service = services.get_opt(node).await.map_err(to_message)?;
         let address = service.and_then(|service| service.spec?.cluster_ip);
-        let address = address.as_deref().filter(|address| *address != "None");
-        let address =
-            address.ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
+        let address = address
+            .as_deref()
+            .filter(|address| *address != "None")
+            .ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
         let token = control_plane
             .issue_join_token(member_name(&tracker.mode, node), address, TOKEN_TTL)
-            .await;
-        let token = token.map_err(|error| error.to_string())?;
+            .await
+            .map_err(|error| error.to_string())?;
         data.insert(node.clone(), ByteString(token.into_bytes()));
         let expires_at = now.saturating_add(TOKEN_TTL).unwrap_or(Timestamp::MAX);
         expirations.insert(node.clone(), expires_at);
@@ -277,9 +283,10 @@ fn next_without_token<'a>(
 }
 
 fn token_expirations(secret: &Secret) -> BTreeMap<String, Timestamp> {
-    let entries = secret.annotations().get(EXPIRES_AT_ANNOTATION);
-    let entries: Option<BTreeMap<String, String>> =
-        entries.and_then(|entries| serde_json::from_str(entries).ok());
+    let entries: Option<BTreeMap<String, String>> = secret
+        .annotations()
+        .get(EXPIRES_AT_ANNOTATION)
+        .and_then(|entries| serde_json::from_str(entries).ok());
     entries
         .unwrap_or_default()
         .into_iter()

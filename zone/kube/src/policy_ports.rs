@@ -26,8 +26,9 @@ pub(crate) struct PortTarget {
 impl PortTarget {
     /// Reads the spec of a ClientTrafficPolicy.
     pub(crate) fn of_spec(spec: &Value, namespace: &str, is_global: bool) -> Vec<Self> {
-        let policy = ClientTrafficPolicy::deserialize(spec).ok();
-        let policy = policy.filter(|policy| policy.http3.is_some());
+        let policy = ClientTrafficPolicy::deserialize(spec)
+            .ok()
+            .filter(|policy| policy.http3.is_some());
         let references = policy.into_iter().flat_map(|policy| policy.target_refs);
         let targets = references.map(|reference| Self {
             reference,
@@ -45,9 +46,10 @@ impl PortTarget {
             let port = failover.port.unwrap_or(Failover::DEFAULT_PORT);
             u16::try_from(port).ok().filter(|port| *port != 0)
         });
-        let references = policy.target_refs.into_iter();
-        let references =
-            references.filter(|reference| reference.kind == "Gateway" && port.is_some());
+        let references = policy
+            .target_refs
+            .into_iter()
+            .filter(|reference| reference.kind == "Gateway" && port.is_some());
         let targets = references.map(|reference| Self {
             reference,
             namespace: namespace.to_owned(),

@@ -79,8 +79,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     tasks.spawn("diagnostics", TaskRule::ESSENTIAL, server);
     let client = cluster::connect(ClientPurpose::Controllers).await?;
     let lease_client = cluster::connect(ClientPurpose::LeaderElection).await?;
-    let identity = flags.identity.clone();
-    let identity = identity.unwrap_or_else(|| {
+    let identity = flags.identity.clone().unwrap_or_else(|| {
         // Include the pod's hostname, because the process ID is the same in every pod.
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}-{}", host.trim(), std::process::id())

@@ -96,8 +96,10 @@ pub fn describe_metrics() {
 /// reported here with more context, and logs any response that it cannot decode, even a Secret.
 pub(crate) fn init_logging() -> Result<(), LogError> {
     let filter = std::env::var(FILTER_ENV_VAR).ok();
-    let filter = filter.as_deref().filter(|filter| !filter.is_empty());
-    let filter = filter.unwrap_or(DEFAULT_FILTER);
+    let filter = filter
+        .as_deref()
+        .filter(|filter| !filter.is_empty())
+        .unwrap_or(DEFAULT_FILTER);
     let filter = format!("kube_client=off,kube_runtime=off,{filter}");
     log::init(Some(&filter), None)
 }

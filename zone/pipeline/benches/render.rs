@@ -171,11 +171,13 @@ fn lease(service: usize) -> Arc<Resource> {
 /// Benchmarks a sidecar that reaches `services` services through outbound ports or hostnames: a
 /// full render, an endpoint change and a new service.
 fn bench_sidecar(services: usize, by_name: bool) {
-    let outbounds = (0..services).filter(|_| !by_name).map(|i| {
-        let port = 10_000 + i;
-        format!("{{port: {port}, tags: {{kuma.io/service: svc-{i}}}}}")
-    });
-    let outbounds: Vec<String> = outbounds.collect();
+    let outbounds: Vec<String> = (0..services)
+        .filter(|_| !by_name)
+        .map(|i| {
+            let port = 10_000 + i;
+            format!("{{port: {port}, tags: {{kuma.io/service: svc-{i}}}}}")
+        })
+        .collect();
     let redirected = if by_name {
         ", transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}"
     } else {

@@ -136,9 +136,9 @@ fn normalize_whole_numbers(json: &mut Value) {
 
     match json {
         Value::Number(number) if number.is_f64() => {
-            let whole = number.as_f64();
-            let whole =
-                whole.filter(|value| value.fract() == 0.0 && value.abs() <= MAX_EXACT_INTEGER);
+            let whole = number
+                .as_f64()
+                .filter(|value| value.fract() == 0.0 && value.abs() <= MAX_EXACT_INTEGER);
             if let Some(value) = whole {
                 *json = Value::from(value as i64);
             }

@@ -56,8 +56,9 @@ pub fn render_egress(
         system_ca,
         &mut report,
     );
-    let snapshot = proxy.map(|proxy| render(&proxy, system_ca.unwrap_or_default()));
-    let mut snapshot = snapshot.unwrap_or_default();
+    let mut snapshot = proxy
+        .map(|proxy| render(&proxy, system_ca.unwrap_or_default()))
+        .unwrap_or_default();
     let secrets = referenced_secrets(&snapshot);
     for mesh in &view.meshes {
         let identity = identities.get(&mesh.sidecar.mesh.name);

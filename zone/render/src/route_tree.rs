@@ -47,8 +47,10 @@ impl RouteTrees {
             unused.remove(used);
         }
         let mut input = snapshot.clone();
-        let unused = unused.iter().map(|name| input.remove(TypeUrl::Route, name));
-        let unused: Vec<_> = unused.flatten().collect();
+        let unused: Vec<_> = unused
+            .iter()
+            .filter_map(|name| input.remove(TypeUrl::Route, name))
+            .collect();
         let mut output = self.0.rewrite(&input, allows_trees, convert_host);
         for table in unused {
             output.insert(TypeUrl::Route, table);
@@ -72,10 +74,10 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     if routes.len() < MIN_ROUTES || view::values(&settings, tag::host::MATCHER).next().is_some() {
         return None;
     }
-    let decoded = routes
+    let decoded: Vec<_> = routes
         .iter()
-        .map(|route| RouteSummary::decode(&**route).ok()?.tree_route());
-    let decoded: Vec<_> = decoded.collect::<Option<_>>()?;
+        .map(|route| RouteSummary::decode(&**route).ok()?.tree_route())
+        .collect::<Option<_>>()?;
     let mut leaves = leaves::partition(&decoded, leaves::MIN_OWN_ROUTES);
     if leaves.len() < 2 {
         return None;

@@ -126,8 +126,9 @@ impl ScopedRouteTables {
             if tables.is_empty() {
                 continue;
             }
-            let cached = previous.remove(input.name.as_str());
-            let cached = cached.filter(|cached| cached.input == *input && cached.tables == tables);
+            let cached = previous
+                .remove(input.name.as_str())
+                .filter(|cached| cached.input == *input && cached.tables == tables);
             let scoped = cached.unwrap_or_else(|| {
                 let has_whole_form = !tables.iter().any(|name| is_rendered_split(snapshot, name));
                 let scoped = listener::to_scoped(input, &tables).map(|scoped| XdsResource {

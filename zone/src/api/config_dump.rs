@@ -105,9 +105,10 @@ fn group_by_type(document: ConfigDocument) -> ProxyConfigByType {
         (TypeUrl::Secret, document.secrets),
         (TypeUrl::ScopedRoute, document.scoped_routes),
         (TypeUrl::ExtensionConfig, document.extension_configs),
-    ];
-    let types = types.into_iter().filter(|(_, all)| !all.is_empty());
-    let types = types.map(|(type_url, all)| (type_url.as_str().to_owned(), all));
+    ]
+    .into_iter()
+    .filter(|(_, all)| !all.is_empty())
+    .map(|(type_url, all)| (type_url.as_str().to_owned(), all));
     ProxyConfigByType {
         xds: types.collect(),
     }

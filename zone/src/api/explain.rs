@@ -151,9 +151,9 @@ impl ProxyQueryHandler {
         let context = self
             .engine
             .query(move |index| OutboundContext::new(index, &engine_query))
-            .await;
-        let context = context.ok_or_else(|| Problem::internal(TITLE))?;
-        let context = context.map_err(|error| self.not_found(&error))?;
+            .await
+            .ok_or_else(|| Problem::internal(TITLE))?
+            .map_err(|error| self.not_found(&error))?;
         let endpoint_health = self.endpoint_health.clone();
         let statuses = self.status_table.clone();
         let degraded = self.degraded_services().await?;

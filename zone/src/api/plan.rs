@@ -88,9 +88,11 @@ impl ZonePlanner {
             xds: query.xds,
         };
         let view = self.store.view();
-        let changes = query.changes.into_iter();
-        let changes = changes.filter_map(|change| import(&view, change).transpose());
-        let changes = changes.collect::<Result<Vec<_>, _>>();
+        let changes = query
+            .changes
+            .into_iter()
+            .filter_map(|change| import(&view, change).transpose())
+            .collect::<Result<Vec<_>, _>>();
         let batch = preview(
             &view,
             &self.protection,
@@ -165,16 +167,20 @@ impl ZonePlanner {
         revision: Revision,
         evaluate: impl FnOnce(&Self, &mut Candidate) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        let permit = tokio::time::timeout(MAX_WAIT, self.permit.acquire(current_user(), 1)).await;
-        let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
+        let permit = tokio::time::timeout(MAX_WAIT, self.permit.acquire(current_user(), 1))
+            .await
+            .map_err(|_| Problem::unavailable("it is busy with other plans"))?;
         // The changes are relative to the store, which the engine may be behind.
         let mut progress = self.engine.progress();
         let caught_up = progress.wait_for(|progress| progress.local_revision >= revision);
         if caught_up.await.is_err() {
             return Err(Problem::internal(TITLE));
         }
-        let candidate = self.engine.candidate().await;
-        let mut candidate = candidate.ok_or_else(|| Problem::internal(TITLE))?;
+        let mut candidate = self
+            .engine
+            .candidate()
+            .await
+            .ok_or_else(|| Problem::internal(TITLE))?;
         let planner = self.clone();
         let evaluate = move || {
             let result = evaluate(&planner, &mut candidate);
@@ -196,14 +202,14 @@ impl PlanSource for ZonePlanner {
         Box::pin(async move {
             let batch = change.after.map(|(_, mut batch)| {
                 // Admission leaves these out for a caller who may only read.
-                let changes = batch
+                let changes: Vec<_> = batch
                     .changes
                     .iter()
                     .filter_map(|change| match &change.after {
                         Some(after) => Some(system_change::assert_unchanged(after)),
                         None => change.before.as_deref().map(system_change::remove),
-                    });
-                let changes: Vec<_> = changes.collect();
+                    })
+                    .collect();
                 let kept = last_known_good::metadata_updates(&change.before, &changes);
                 batch.metadata.extend(kept);
                 batch
@@ -241,7 +247,8 @@ pub(crate) fn preview(
         changes,
         ..Proposal::default()
     };
-    let previewed = view.preview(proposal, clock::now());
-    let previewed = previewed.map_err(|error| Problem::bad_request(error.to_string()))?;
+    let previewed = view
+        .preview(proposal, clock::now())
+        .map_err(|error| Problem::bad_request(error.to_string()))?;
     Ok(previewed.map(|(_, batch)| batch))
 }

@@ -238,15 +238,16 @@ impl ZoneRouteState {
         let mut proxies = zone.proxies.clone();
         for proxy in &mut proxies {
             let id = ProxyId::from_key(&proxy.key());
-            let status = id.and_then(|id| {
-                local_status(
-                    &self.queries.status_table,
-                    &self.queries.snapshots,
-                    &id,
-                    processed,
-                )
-            });
-            let status = status.unwrap_or_default();
+            let status = id
+                .and_then(|id| {
+                    local_status(
+                        &self.queries.status_table,
+                        &self.queries.snapshots,
+                        &id,
+                        processed,
+                    )
+                })
+                .unwrap_or_default();
             proxy.sent = processed.0;
             proxy.acknowledged = status.applied.unwrap_or_default().0;
             // A rejection has only the global revision. It may concern anything that is not applied.

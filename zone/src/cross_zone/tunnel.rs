@@ -84,8 +84,8 @@ impl TunnelAdvertisement {
             TunnelRole::Initiator { target_zone } => {
                 let all = view.list(ZoneIngress::DESCRIPTOR.name);
                 // Include this zone's other ingresses, because each initiator needs its own port.
-                let others = all.filter(|peer| peer.key != ingress.key);
-                let others: Vec<_> = others
+                let others: Vec<_> = all
+                    .filter(|peer| peer.key != ingress.key)
                     .filter_map(|peer| TunnelPeer::from_ingress(peer, zone))
                     .collect();
                 let local = TunnelPeer::from_ingress(ingress, zone)?;
@@ -183,9 +183,10 @@ fn choose_endpoint(
     target_zone: &str,
     others: &[TunnelPeer],
 ) -> Option<(String, u32)> {
-    let acceptors = others.iter().filter(|peer| peer.zone == target_zone);
-    let acceptors = acceptors.filter_map(|peer| Some((peer, peer.tunnel_port?)));
-    let mut acceptors: Vec<_> = acceptors
+    let mut acceptors: Vec<_> = others
+        .iter()
+        .filter(|peer| peer.zone == target_zone)
+        .filter_map(|peer| Some((peer, peer.tunnel_port?)))
         .filter(|(peer, _)| !peer.address.is_empty())
         .collect();
     acceptors

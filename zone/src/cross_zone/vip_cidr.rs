@@ -153,12 +153,13 @@ fn find_overlap(
             return Some(format!("Kubernetes pods use {pods}"));
         }
     }
-    let proxies = [
+    let mut proxies = [
         Dataplane::DESCRIPTOR.name,
         ZoneIngress::DESCRIPTOR.name,
         ZoneEgress::DESCRIPTOR.name,
-    ];
-    let mut proxies = proxies.into_iter().flat_map(|kind| view.list(kind));
+    ]
+    .into_iter()
+    .flat_map(|kind| view.list(kind));
     proxies.find_map(|proxy| {
         let address = proxy_addresses(proxy)
             .into_iter()

@@ -70,7 +70,9 @@ impl Candidate {
 
 /// Applies the resources and the last known good versions of a batch.
 pub(super) fn apply_to_index(index: &mut Index, batch: &Batch) -> AffectedProxies {
-    let changes = batch.changes.iter();
-    let changes = changes.map(|change| (change.key.clone(), change.after.clone()));
+    let changes = batch
+        .changes
+        .iter()
+        .map(|change| (change.key.clone(), change.after.clone()));
     index.apply_with(last_known_good::changed_versions(batch), changes)
 }

@@ -148,8 +148,8 @@ pub(crate) async fn release_postponed(store: Store, engine: EngineHandle) {
 
 /// Returns the updates for the Secrets with a kept version, and the time until the next is due.
 fn plan_release(view: &View, now: i64) -> (MetadataChanges, Option<Duration>) {
-    let kept = all_versions(view).filter(|(key, _)| has_certificate(key));
-    let kept: Vec<_> = kept
+    let kept: Vec<_> = all_versions(view)
+        .filter(|(key, _)| has_certificate(key))
         .filter_map(|(key, previous)| Some((view.get(&key)?, previous)))
         .collect();
     let starts = kept.iter().filter_map(|(current, previous)| {
@@ -250,8 +250,9 @@ fn secret_versions(
     now: i64,
 ) -> BTreeMap<ResourceKey, Option<Bytes>> {
     let prefix = metadata_key(&ResourceKey::of::<Secret>(mesh, ""));
-    let saved = view.metadata_from(&prefix);
-    let saved = saved.map_while(|(name, spec)| Some((name.strip_prefix(&*prefix)?, spec)));
+    let saved = view
+        .metadata_from(&prefix)
+        .map_while(|(name, spec)| Some((name.strip_prefix(&*prefix)?, spec)));
     let mut previous: BTreeMap<&str, &Bytes> = saved.collect();
     for change in changes {
         if is_kind::<Secret>(change.key.kind.as_str())

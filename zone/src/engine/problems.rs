@@ -295,11 +295,10 @@ impl ConfigErrors {
     }
 
     fn problems(&self) -> impl Iterator<Item = Problem> {
-        let matched = self
+        let matched: BTreeSet<_> = self
             .affected
             .keys()
-            .filter(|error| error.category == Category::PatchMatched);
-        let matched: BTreeSet<_> = matched
+            .filter(|error| error.category == Category::PatchMatched)
             .map(|error| (&error.resource, &error.field))
             .collect();
         let reported = self

@@ -66,8 +66,11 @@ impl Engine {
     async fn render_connected(&mut self, mut connected: Vec<ProxyId>) -> Vec<RenderedProxy> {
         connected.retain(|id| self.index.has_mesh_of(id));
         let store_view = self.overlay.view();
-        let with_mtls = connected.iter().filter(|id| self.index.has_mtls(&id.mesh));
-        let with_mtls: Vec<ProxyId> = with_mtls.cloned().collect();
+        let with_mtls: Vec<ProxyId> = connected
+            .iter()
+            .filter(|id| self.index.has_mtls(&id.mesh))
+            .cloned()
+            .collect();
         if with_mtls.len() > 1 {
             self.certificates.prepare(&store_view, with_mtls).await;
         }

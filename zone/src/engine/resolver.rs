@@ -104,8 +104,9 @@ fn lookups_for(resource: &Resource) -> BTreeSet<Lookup> {
     let mut addresses = Vec::new();
     if kind == ExternalService::DESCRIPTOR.name {
         let spec = resource.decode::<ExternalService>().ok();
-        let address = spec.and_then(|spec| spec.networking);
-        let address = address.map(|networking| networking.address);
+        let address = spec
+            .and_then(|spec| spec.networking)
+            .map(|networking| networking.address);
         let host = address
             .as_deref()
             .and_then(|address| address.rsplit_once(':'));
@@ -118,16 +119,21 @@ fn lookups_for(resource: &Resource) -> BTreeSet<Lookup> {
     }
     if kind == MeshExternalService::DESCRIPTOR.name {
         let spec = MeshExternalService::decode(&resource.spec).unwrap_or_default();
-        let hosts = spec.endpoints.into_iter().map(|endpoint| endpoint.address);
-        let hosts = hosts.filter(|host| !host.is_empty() && parse_ip(host).is_none());
+        let hosts = spec
+            .endpoints
+            .into_iter()
+            .map(|endpoint| endpoint.address)
+            .filter(|host| !host.is_empty() && parse_ip(host).is_none());
         return hosts
             .map(|host| Lookup::LoopbackCheck(host.into()))
             .collect();
     }
     if kind == Dataplane::DESCRIPTOR.name {
-        let networking = resource.decode::<Dataplane>().ok();
-        let networking = networking.and_then(|spec| spec.networking);
-        let networking = networking.unwrap_or_default();
+        let networking = resource
+            .decode::<Dataplane>()
+            .ok()
+            .and_then(|spec| spec.networking)
+            .unwrap_or_default();
         addresses.extend(
             networking
                 .inbound
@@ -235,17 +241,20 @@ pub(crate) fn stored_addresses(view: &View) -> HostAddresses {
 /// removes unused ones.
 async fn persist(store: &Store, cached: &HostAddresses, full: bool) {
     let before = stored_addresses(&store.view());
-    let new = cached.iter().filter(|(host, addresses)| {
-        let before = before.get(host);
-        before.is_none() || full && before != Some(addresses)
-    });
-    let new = new.map(|(host, _)| {
-        let list = Bytes::from(cached.resolve(host).join(","));
-        (format!("{PREFIX}{host}"), Some(list))
-    });
+    let new = cached
+        .iter()
+        .filter(|(host, addresses)| {
+            let before = before.get(host);
+            before.is_none() || full && before != Some(addresses)
+        })
+        .map(|(host, _)| {
+            let list = Bytes::from(cached.resolve(host).join(","));
+            (format!("{PREFIX}{host}"), Some(list))
+        });
     let hosts = before.iter().map(|(host, _)| host);
-    let removed = hosts.filter(|host| full && cached.get(host).is_none());
-    let removed = removed.map(|host| (format!("{PREFIX}{host}"), None));
+    let removed = hosts
+        .filter(|host| full && cached.get(host).is_none())
+        .map(|host| (format!("{PREFIX}{host}"), None));
     let proposal = Proposal {
         metadata: new.chain(removed).collect(),
         by: "DNS resolver".to_owned(),
@@ -278,8 +287,11 @@ async fn resolve(
     let lookups = futures::stream::iter(names).map(|name| async move {
         let (Lookup::Endpoint(host) | Lookup::LoopbackCheck(host)) = &name;
         let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((&**host, 0)));
-        let all = lookup.await.ok().and_then(Result::ok)?;
-        let all = all.map(|address| address.ip().to_canonical());
+        let all = lookup
+            .await
+            .ok()
+            .and_then(Result::ok)?
+            .map(|address| address.ip().to_canonical());
         let loopback_only = matches!(name, Lookup::LoopbackCheck(_));
         let candidates = all.filter(|ip| !loopback_only || ip.is_loopback() || ip.is_unspecified());
         Some((host.clone(), preferred_addresses(candidates)))
@@ -371,8 +383,8 @@ mod tests {
     #[tokio::test]
     async fn failed_lookup_keeps_cached_address() {
         let cached = records("gone.invalid", "10.0.0.9");
-        let names = ["gone.invalid", "never.invalid", "localhost"];
-        let names = names.map(|name| Lookup::Endpoint(Arc::from(name)));
+        let names = ["gone.invalid", "never.invalid", "localhost"]
+            .map(|name| Lookup::Endpoint(Arc::from(name)));
         let resolved = resolve(names.into(), &cached, |_| ()).await;
         assert_eq!(resolved.resolve("gone.invalid"), ["10.0.0.9"]);
         assert_eq!(resolved.get("never.invalid"), None);

@@ -240,10 +240,12 @@ impl Engine {
         let snapshots = &self.snapshots;
         self.status.send_if_modified(|status| {
             let is_sidecar = |id: &ProxyId| status.sidecars.contains(id);
-            let dropped = removed.iter().filter(|id| {
-                status.gateways.contains_key(id) || is_sidecar(id) && !index.has_sidecar(id)
-            });
-            let dropped: Vec<_> = dropped.collect();
+            let dropped: Vec<_> = removed
+                .iter()
+                .filter(|id| {
+                    status.gateways.contains_key(id) || is_sidecar(id) && !index.has_sidecar(id)
+                })
+                .collect();
             let added: Vec<_> = affected
                 .iter()
                 .map(|id| (id, index.served_gateway(id)))

@@ -170,8 +170,12 @@ impl GatewayProxies {
     }
 
     pub(super) fn addresses(&self) -> Vec<GatewayAddress> {
-        let addresses = self.addresses.iter().take(MAX_ADDRESSES).cloned();
-        let addresses = addresses.map(|(r#type, value)| GatewayAddress { r#type, value });
+        let addresses = self
+            .addresses
+            .iter()
+            .take(MAX_ADDRESSES)
+            .cloned()
+            .map(|(r#type, value)| GatewayAddress { r#type, value });
         addresses.collect()
     }
 

@@ -62,8 +62,7 @@ impl AttestationState {
     fn next<'a>(&mut self, available: &'a TokensByMesh) -> Option<(&'a str, &'a Arc<str>)> {
         // The global may forget a mesh after its last proxy disconnects, so attest it again later.
         self.attested.retain(|mesh| available.contains_key(mesh));
-        let all = available.values().flatten();
-        let all: BTreeSet<&Arc<str>> = all.collect();
+        let all: BTreeSet<&Arc<str>> = available.values().flatten().collect();
         self.rejected.retain(|token| all.contains(token));
         let mut unattested = available
             .iter()

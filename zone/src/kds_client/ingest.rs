@@ -168,8 +168,11 @@ fn recovered_proxies(view: &View, transaction: &Transaction) -> Vec<ProxyId> {
         }
     }
     // Dataplanes can be recovered before their Mesh arrives.
-    let new_meshes = meshes.iter().filter(|mesh| view.get(&mesh.key).is_none());
-    let new_meshes: BTreeSet<&str> = new_meshes.map(|mesh| mesh.key.name.as_str()).collect();
+    let new_meshes: BTreeSet<&str> = meshes
+        .iter()
+        .filter(|mesh| view.get(&mesh.key).is_none())
+        .map(|mesh| mesh.key.name.as_str())
+        .collect();
     if !new_meshes.is_empty() {
         let stored = view
             .list(Dataplane::DESCRIPTOR.name)
@@ -198,8 +201,9 @@ pub(crate) fn plan_upsert(
     view: &View,
     resource: &Resource,
 ) -> Result<(ResourceKey, Option<Change>), &'static str> {
-    let imported = SyncOrigin::Global.import(resource.clone());
-    let imported = imported.map_err(|error| error.reason)?;
+    let imported = SyncOrigin::Global
+        .import(resource.clone())
+        .map_err(|error| error.reason)?;
     let key = imported.key.clone();
     let stored = view.get(&key).map(|stored| &**stored);
     if stored.is_some_and(|stored| !replica::is_from_global(stored)) {

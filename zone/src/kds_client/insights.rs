@@ -80,8 +80,10 @@ impl<'a> InsightFeed<'a> {
             };
             let current = (kind, entry.key.clone());
             // The key changes with the labels of the proxy.
-            let previous = self.sent.insert(report.id.clone(), current.clone());
-            let previous = previous.or_else(|| stale.remove(&report.id));
+            let previous = self
+                .sent
+                .insert(report.id.clone(), current.clone())
+                .or_else(|| stale.remove(&report.id));
             let changed = changes.entry(KindName::new(kind.name)).or_default();
             let renamed = previous.filter(|previous| *previous != current);
             changed.removals.extend(renamed.map(|(_, key)| key));

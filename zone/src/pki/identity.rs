@@ -130,8 +130,9 @@ pub(crate) fn load_identity(
         tls::TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())?;
     let tls = tls::server_config(identity, ClientAuth::None)?;
     let ca_pem = ca.certificate_pem().to_owned();
-    let kuma_certificate = config.kuma_certificate.as_ref();
-    let kuma_certificate = kuma_certificate
+    let kuma_certificate = config
+        .kuma_certificate
+        .as_ref()
         .map(|(cert_file, key_file)| CertificateFiles::load_for_all_names(cert_file, key_file))
         .transpose()
         .map_err(IdentityError::KumaCertificate)?;
@@ -202,8 +203,9 @@ pub(crate) async fn admin_credentials(
         store.propose(proposal).await?;
     }
     let view = store.view();
-    let token = fs::read_to_string(&path).ok();
-    let token = token.filter(|token| is_current_token(&view, token.trim(), now));
+    let token = fs::read_to_string(&path)
+        .ok()
+        .filter(|token| is_current_token(&view, token.trim(), now));
     Ok(token.map(|token| ZoneAdminCredentials {
         zone: config.name.clone(),
         address: config.address,

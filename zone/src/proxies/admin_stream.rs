@@ -57,8 +57,10 @@ impl AdminStreams {
         if queue.try_send((request, reply)).is_err() {
             return Some(Err("too many requests are waiting for it".to_owned()));
         }
-        let response = timeout(RESPONSE_TIMEOUT, response).await.ok();
-        let response = response.and_then(Result::ok);
+        let response = timeout(RESPONSE_TIMEOUT, response)
+            .await
+            .ok()
+            .and_then(Result::ok);
         Some(response.unwrap_or_else(|| Err("its agent did not respond".to_owned())))
     }
 
@@ -209,7 +211,8 @@ impl ProxyAdmin for AdminStreamService {
 
 /// Decodes the node in the first message of an agent's stream.
 pub(crate) fn decode_node(node: &[u8]) -> Result<Node, Status> {
-    let node = Some(node).filter(|node| (1..=MAX_NODE_BYTES).contains(&node.len()));
-    let node = node.and_then(|node| Node::decode(node).ok());
+    let node = Some(node)
+        .filter(|node| (1..=MAX_NODE_BYTES).contains(&node.len()))
+        .and_then(|node| Node::decode(node).ok());
     node.ok_or_else(|| Status::invalid_argument("the first message must be the node"))
 }

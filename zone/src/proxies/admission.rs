@@ -342,8 +342,8 @@ impl ProxyAdmission {
             Some(redirection) => parse_resource(&redirection.apply_to_submitted(&text, &id)?, &id),
             None => parse_resource(&text, &id),
         })
-        .await;
-        let parsed = parsed.map_err(|error| Status::unavailable(error.to_string()))?;
+        .await
+        .map_err(|error| Status::unavailable(error.to_string()))?;
         parsed.map(Some).map_err(Status::invalid_argument)
     }
 
@@ -443,8 +443,9 @@ pub(crate) fn parse_resource(text: &str, id: &ProxyId) -> Result<ParsedResource,
     if text.len() > MAX_RESOURCE_BYTES {
         return Err(format!("{}: resource is larger than 64 KiB", id.key()));
     }
-    let documents = universal::parse(text, "dataplane").map_err(|error| error.to_string())?;
-    let mut documents = documents.into_iter();
+    let mut documents = universal::parse(text, "dataplane")
+        .map_err(|error| error.to_string())?
+        .into_iter();
     let resource = match (documents.next(), documents.next()) {
         (Some(document), None) => document.resource,
         _ => return Err(format!("{}: expected exactly one resource", id.key())),

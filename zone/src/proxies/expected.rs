@@ -72,15 +72,17 @@ fn orphans(view: &View) -> BTreeSet<ProxyId> {
 }
 
 fn proposals(view: &View, saved: &BTreeSet<ProxyId>, current: &BTreeSet<ProxyId>) -> Vec<Proposal> {
-    let updates = saved.symmetric_difference(current).filter_map(|id| {
-        let is_registered = view
-            .metadata_value(&replica::registration_key(id))
-            .is_some();
-        let value = (current.contains(id) && !is_registered).then(|| Bytes::from_static(b"1"));
-        let key = replica::expected_key(id);
-        (view.metadata_value(&key) != value.as_ref()).then_some((key, value))
-    });
-    let updates: Vec<_> = updates.collect();
+    let updates: Vec<_> = saved
+        .symmetric_difference(current)
+        .filter_map(|id| {
+            let is_registered = view
+                .metadata_value(&replica::registration_key(id))
+                .is_some();
+            let value = (current.contains(id) && !is_registered).then(|| Bytes::from_static(b"1"));
+            let key = replica::expected_key(id);
+            (view.metadata_value(&key) != value.as_ref()).then_some((key, value))
+        })
+        .collect();
     updates
         .chunks(MAX_RECORDS_PER_PROPOSAL)
         .map(|chunk| Proposal {

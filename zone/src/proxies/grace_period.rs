@@ -137,10 +137,11 @@ impl DisconnectTracker {
             deadlines,
             connecting,
         } = &mut *state;
-        let due = deadlines
+        let due: Vec<ProxyId> = deadlines
             .iter()
-            .take_while(|(deadline, _)| *deadline <= now);
-        let due: Vec<ProxyId> = due.map(|(_, id)| id.clone()).collect();
+            .take_while(|(deadline, _)| *deadline <= now)
+            .map(|(_, id)| id.clone())
+            .collect();
         let mut expired = ExpiredProxies::default();
         for id in due {
             if expired.proxies.len() == MAX_BATCH_SIZE {
@@ -280,8 +281,10 @@ impl Drop for ReconnectGuard {
             }
         }
         // Its expiry was skipped while it was connecting, so check it again.
-        let needs_check = state.disconnected.get(&self.id);
-        let needs_check = needs_check.is_some_and(|entry| entry.deadline <= Instant::now());
+        let needs_check = state
+            .disconnected
+            .get(&self.id)
+            .is_some_and(|entry| entry.deadline <= Instant::now());
         drop(state);
         if needs_check {
             self.tracker.0.changed.notify_one();

@@ -30,8 +30,8 @@ impl ProxyInstanceId {
         };
         let name = field("torii.process")
             .map(str::to_owned)
-            .or_else(from_workdir);
-        let name = name.map(|name| name.chars().take(MAX_NAME_CHARS).collect());
+            .or_else(from_workdir)
+            .map(|name| name.chars().take(MAX_NAME_CHARS).collect());
         let replace_unix_ms = field("torii.replace").and_then(|value| value.parse().ok());
         Self {
             name: name.unwrap_or_default(),

@@ -144,11 +144,11 @@ fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String
         return reason.clone();
     }
     if proxy_type == ProxyType::BuiltinGateway && expected.gateway.is_none() {
-        let tags = expected
+        let mut tags = expected
             .networking
             .iter()
-            .flat_map(|networking| &networking.gateway);
-        let mut tags = tags.map(|gateway| &gateway.tags);
+            .flat_map(|networking| &networking.gateway)
+            .map(|gateway| &gateway.tags);
         if let Some(tags) = tags.find(|tags| tags.contains_key(GATEWAY_TAG)) {
             return match claimed_gateway(tags) {
                 Some(gateway) => format!(

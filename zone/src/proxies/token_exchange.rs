@@ -83,8 +83,9 @@ impl TokenExchange {
         if let Some(token) = self.with_cache(|cache| cache.get(presented).cloned()) {
             return Ok(Some(token));
         }
-        let review = tokio::time::timeout(REVIEW_TIMEOUT, self.review(presented)).await;
-        let review = review.map_err(io::Error::from)??;
+        let review = tokio::time::timeout(REVIEW_TIMEOUT, self.review(presented))
+            .await
+            .map_err(io::Error::from)??;
         let token = review.map_err(TokenExchangeError::Rejected)?;
         self.with_cache(|cache| cache.insert(presented.to_owned(), token.clone()));
         Ok(Some(token))
@@ -116,8 +117,10 @@ impl TokenExchange {
                 let this = Arc::clone(&self);
                 let rejections = rejections.clone();
                 async move {
-                    let presented = request.headers().get(AUTHORIZATION);
-                    let presented = presented.and_then(|value| value.to_str().ok());
+                    let presented = request
+                        .headers()
+                        .get(AUTHORIZATION)
+                        .and_then(|value| value.to_str().ok());
                     let presented = bearer_or_raw(presented.unwrap_or_default()).to_owned();
                     let error = match this.exchange(&presented).await {
                         Ok(token) => {

@@ -105,8 +105,9 @@ impl GeneratorState {
             *self = Self::default();
             self.last_view = Some(view.clone());
             let meshes = view.list(Mesh::DESCRIPTOR.name).map(|mesh| &mesh.key.name);
-            let services = view.list(MeshService::DESCRIPTOR.name);
-            let services = services.filter(|service| !replica::is_from_global(service));
+            let services = view
+                .list(MeshService::DESCRIPTOR.name)
+                .filter(|service| !replica::is_from_global(service));
             for mesh in meshes
                 .filter(|mesh| generates(view, mesh))
                 .chain(services.map(|service| &service.key.mesh))

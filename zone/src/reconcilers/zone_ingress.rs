@@ -39,8 +39,9 @@ impl Reconciler for ZoneIngressReconciler {
         let Some(services) = self.advertised_services.services() else {
             return ReconcilePlan::default();
         };
-        let local = view.list(ZoneIngress::DESCRIPTOR.name);
-        let local = local.filter(|ingress| !replica::is_from_global(ingress));
+        let local = view
+            .list(ZoneIngress::DESCRIPTOR.name)
+            .filter(|ingress| !replica::is_from_global(ingress));
         let changes = local.filter_map(|ingress| {
             let id = ProxyId::ingress(&ingress.key.name);
             let registered = view

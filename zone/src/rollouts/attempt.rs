@@ -129,8 +129,9 @@ impl Attempt {
 
     /// Returns the result that keeps the zone on the stable version, whatever the gate says.
     fn result(&self) -> Option<&RolloutZoneStatus> {
-        let stored = self.verdict.as_ref();
-        let stored = stored
+        let stored = self
+            .verdict
+            .as_ref()
             .filter(|verdict| verdict.state.ends_attempt() || verdict.state == State::Inconclusive);
         stored.or(self.failure.as_ref())
     }
@@ -195,8 +196,10 @@ impl Attempt {
                 .verdict
                 .as_ref()
                 .is_some_and(|verdict| verdict.state == State::Passed);
-            let stage = strategy.stages.get(status.stage);
-            let stage = stage.filter(|stage| stage.includes(&self.zone) && !has_passed);
+            let stage = strategy
+                .stages
+                .get(status.stage)
+                .filter(|stage| stage.includes(&self.zone) && !has_passed);
             self.gate
                 .start_stage(stage.map_or_else(StageGoal::default, |stage| StageGoal {
                     bake_seconds: stage.bake_seconds(),
@@ -321,11 +324,12 @@ impl Attempt {
         let Some(stage) = self.started_stage else {
             return Vec::new();
         };
-        let usable = gateway
+        let mut usable: Vec<_> = gateway
             .proxies
             .iter()
-            .filter(|id| self.why_unusable(id).is_none());
-        let mut usable: Vec<_> = usable.cloned().collect();
+            .filter(|id| self.why_unusable(id).is_none())
+            .cloned()
+            .collect();
         usable.sort_by_cached_key(|id| {
             let hash = blake3::hash(format!("{} {id}", self.rollout.status.name).as_bytes());
             (!self.chosen.contains_key(id), *hash.as_bytes())

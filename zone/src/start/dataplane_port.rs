@@ -95,9 +95,9 @@ impl Components {
         };
         // Bootstrap authenticates by itself, because its token is in the body.
         let rejections = RejectionLog::new("dataplane");
-        let streams = Routes::new(ads.into_service());
-        let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
-        let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
+        let streams = Routes::new(ads.into_service())
+            .add_service(LoadReportingServiceServer::new(lrs))
+            .add_service(HealthDiscoveryServiceServer::new(hds));
         let limits = ProxyRateLimitService::server(admission.clone(), kds_client.traffic.clone());
         let streams = streams.add_service(limits);
         let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);

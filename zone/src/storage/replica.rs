@@ -47,8 +47,9 @@ pub(crate) fn overwritten_key(id: &ProxyId) -> String {
 
 /// Returns the record of the resource that a proxy last submitted.
 pub(crate) fn last_submitted(view: &View, id: &ProxyId) -> SubmittedDataplane {
-    let value = view.metadata_value(&registration_key(id));
-    let value = value.or_else(|| view.metadata_value(&overwritten_key(id)));
+    let value = view
+        .metadata_value(&registration_key(id))
+        .or_else(|| view.metadata_value(&overwritten_key(id)));
     value
         .map(|value| SubmittedDataplane::from_bytes(value))
         .unwrap_or_default()
@@ -62,8 +63,9 @@ pub(crate) fn registered(view: &View) -> impl Iterator<Item = ProxyId> {
 
 /// Returns the proxies that are marked not ready because their access was revoked.
 pub(crate) fn unready_proxies(view: &View) -> impl Iterator<Item = ProxyId> {
-    let entries = view.metadata_from(REGISTERED_PREFIX);
-    let entries = entries.map_while(|(name, value)| Some((parse_registration_key(name)?, value)));
+    let entries = view
+        .metadata_from(REGISTERED_PREFIX)
+        .map_while(|(name, value)| Some((parse_registration_key(name)?, value)));
     let unready = entries.filter(|(_, value)| {
         !SubmittedDataplane::from_bytes(value)
             .unready_ports

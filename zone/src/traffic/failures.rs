@@ -70,8 +70,9 @@ impl FailureDetector {
                 .collect::<BTreeMap<_, _>>()
         });
         let direct_responses = LazyCell::new(|| {
-            let routes = served.routes();
-            let routes = routes.filter(|route| matches!(route.rule.action, ir::Action::Respond(_)));
+            let routes = served
+                .routes()
+                .filter(|route| matches!(route.rule.action, ir::Action::Respond(_)));
             routes
                 .map(|route| route.id.to_string())
                 .collect::<BTreeSet<_>>()

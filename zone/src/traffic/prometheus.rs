@@ -154,8 +154,9 @@ fn write_series(series: &[(String, Counts)], text: &mut String) -> std::fmt::Res
         let mut count = 0_u64;
         for bucket in 0..=DURATION_BOUNDS_US.len() {
             count = count.saturating_add(counts.durations.get(bucket).copied().unwrap_or(0));
-            let bound = DURATION_BOUNDS_US.get(bucket);
-            let bound = bound.map_or_else(|| "+Inf".to_owned(), |us| seconds(*us).to_string());
+            let bound = DURATION_BOUNDS_US
+                .get(bucket)
+                .map_or_else(|| "+Inf".to_owned(), |us| seconds(*us).to_string());
             writeln!(text, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}")?;
         }
         let sum = seconds(counts.duration_sum_us);

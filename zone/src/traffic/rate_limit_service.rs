@@ -115,11 +115,14 @@ impl ProxyRateLimitService {
         counters.unanswered = counters.unanswered.saturating_add(batch.unanswered);
         let mut without_key = BTreeSet::new();
         let mut check = |request: &LimitedRequest| {
-            let limits = request.limits.iter().map(|limit| {
-                let client = limit.client.as_slice().try_into().ok()?;
-                Some((LimitDescriptor::parse(&limit.descriptor)?, client))
-            });
-            let limits: Vec<_> = limits.collect::<Option<_>>()?;
+            let limits: Vec<_> = request
+                .limits
+                .iter()
+                .map(|limit| {
+                    let client = limit.client.as_slice().try_into().ok()?;
+                    Some((LimitDescriptor::parse(&limit.descriptor)?, client))
+                })
+                .collect::<Option<_>>()?;
             let statuses = counters.check(&limits, now)?;
             for ((limit, _), sent) in limits.iter().zip(&request.limits) {
                 if sent.lacks_key {

@@ -78,15 +78,20 @@ impl ServedNames {
     /// port with 0. Takes time proportional to the gateway's routes, unless `series` is empty.
     pub(super) fn replace_unserved(&self, mut series: Vec<&mut ProxySeries>) {
         let gateways = || self.current.iter().chain(&self.previous);
-        let routes = series.iter().map(|series| series.route.clone());
-        let routes = routes.filter(|route| !BUILTIN_ROUTES.contains(&route.as_str()));
+        let routes = series
+            .iter()
+            .map(|series| series.route.clone())
+            .filter(|route| !BUILTIN_ROUTES.contains(&route.as_str()));
         let served = gateways().flat_map(ir::Gateway::routes);
         let routes = unserved(routes, served.map(|route| route.id.to_string()));
 
-        let services = series.iter().filter(|series| !series.cluster.is_empty());
-        let services = services.map(|series| service_of_cluster(&series.cluster).to_owned());
-        let served = gateways().flat_map(ir::Gateway::backends);
-        let served = served.map(|backend| service_of_cluster(backend.target.cluster()));
+        let services = series
+            .iter()
+            .filter(|series| !series.cluster.is_empty())
+            .map(|series| service_of_cluster(&series.cluster).to_owned());
+        let served = gateways()
+            .flat_map(ir::Gateway::backends)
+            .map(|backend| service_of_cluster(backend.target.cluster()));
         let services = unserved(services, served);
 
         let listeners = gateways().flat_map(|gateway| gateway.listeners.iter());

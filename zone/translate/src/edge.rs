@@ -198,12 +198,12 @@ fn apply(
         .policies
         .external_authorization
         .iter()
-        .find(|service| is_grpc && service.max_body_bytes.is_some());
-    let buffered = buffered.map(|service| Fault {
-        source: service.source.clone(),
-        message: "forwardBody would hold gRPC streams back: remove it".to_owned(),
-        cause: Cause::Route,
-    });
+        .find(|service| is_grpc && service.max_body_bytes.is_some())
+        .map(|service| Fault {
+            source: service.source.clone(),
+            message: "forwardBody would hold gRPC streams back: remove it".to_owned(),
+            cause: Cause::Route,
+        });
     let mut faults = combination
         .faults
         .iter()

@@ -281,8 +281,9 @@ impl Translator {
         self.listener_routes
             .resize_with(view.listeners.len(), ListenerRoutes::default);
         let listeners = self.listener_routes.iter_mut().zip(&view.listeners);
-        let changes = listeners.flat_map(|(cached, listener)| cached.update(&listener.routes));
-        let changes: Vec<_> = changes.collect();
+        let changes: Vec<_> = listeners
+            .flat_map(|(cached, listener)| cached.update(&listener.routes))
+            .collect();
         self.route_warnings
             .update(self.view.as_deref(), view, &changes);
     }

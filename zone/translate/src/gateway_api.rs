@@ -101,19 +101,20 @@ impl GatewayApiTranslator {
         clusters::update(&mut routing.clusters, &mut self.offered, previous, input);
         let listeners = &self.listeners;
         let all = self.ports.listeners.iter().flat_map(|port| &port.chains);
-        let chains = all.filter_map(|chain| {
-            let ir::Traffic::Http { route_table } = &chain.traffic else {
-                return None;
-            };
-            let indexes = self.ports.http_chains.get(route_table)?;
-            Some(HttpChain {
-                table: route_table.clone(),
-                chain,
-                listeners: indexes.iter().map(|index| &*listeners[*index]).collect(),
-                members: self.groups.members(&listeners[*indexes.first()?]),
+        let chains: Vec<_> = all
+            .filter_map(|chain| {
+                let ir::Traffic::Http { route_table } = &chain.traffic else {
+                    return None;
+                };
+                let indexes = self.ports.http_chains.get(route_table)?;
+                Some(HttpChain {
+                    table: route_table.clone(),
+                    chain,
+                    listeners: indexes.iter().map(|index| &*listeners[*index]).collect(),
+                    members: self.groups.members(&listeners[*indexes.first()?]),
+                })
             })
-        });
-        let chains: Vec<_> = chains.collect();
+            .collect();
         self.http
             .update(routing, input.view, listeners, &chains, report);
 

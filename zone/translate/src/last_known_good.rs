@@ -96,11 +96,13 @@ fn needs_previous_certificate(previous: &Resource, current: &Resource) -> bool {
         let gateway = gateway.decode::<kinds::MeshGateway>().unwrap_or_default();
         let listeners = gateway.conf.unwrap_or_default().listeners;
         let positions = listeners.into_iter().flat_map(|listener| {
-            let sources = certificate::sources(&listener).iter().enumerate();
-            let sources = sources.filter_map(|(n, source)| {
-                let is_valid_cert = ServerCertificate::parse(inline_data(source)?).is_ok();
-                Some(((listener.port, listener.hostname.clone(), n), is_valid_cert))
-            });
+            let sources = certificate::sources(&listener)
+                .iter()
+                .enumerate()
+                .filter_map(|(n, source)| {
+                    let is_valid_cert = ServerCertificate::parse(inline_data(source)?).is_ok();
+                    Some(((listener.port, listener.hostname.clone(), n), is_valid_cert))
+                });
             sources.collect::<Vec<_>>()
         });
         positions.collect::<BTreeMap<_, _>>()

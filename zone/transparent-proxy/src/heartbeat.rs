@@ -52,8 +52,9 @@ impl Heartbeat {
     pub fn new() -> io::Result<Self> {
         let v4 = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
         v4.set_nonblocking(true)?;
-        let v6 = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).ok();
-        let v6 = v6.filter(|socket| socket.set_nonblocking(true).is_ok());
+        let v6 = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0))
+            .ok()
+            .filter(|socket| socket.set_nonblocking(true).is_ok());
         Ok(Self { v4, v6 })
     }
 

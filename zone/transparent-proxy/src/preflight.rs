@@ -129,11 +129,12 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
 /// redirected, because they include the forwarder's own queries, and not every application tries
 /// the first nameserver first.
 fn dns_bypass_warning(config: &RedirectConfig, host: &HostInfo) -> Option<String> {
-    let bypassed = host
+    let bypassed: Vec<String> = host
         .nameservers
         .iter()
-        .filter(|server| !config.nameservers.contains(server));
-    let bypassed: Vec<String> = bypassed.map(ToString::to_string).collect();
+        .filter(|server| !config.nameservers.contains(server))
+        .map(ToString::to_string)
+        .collect();
     (config.dns_redirect == DnsRedirect::ResolvConf && !bypassed.is_empty()).then(|| {
         format!(
             "nameserver {} is listed after a local forwarder in /etc/resolv.conf, so DNS queries to it bypass the sidecar; applications that query all nameservers or rotate them (musl, `options rotate`) will leak mesh hostnames to it and sometimes fail to resolve them; list only the forwarder, or use --redirect-all-dns-traffic and exclude the forwarder's user with --exclude-outbound-ports-for-uids udp:53:UID",

@@ -386,8 +386,11 @@ impl RedirectConfig {
     /// Returns the rules that exempt the sidecar and the excluded users.
     fn uid_exemptions(&self) -> impl Iterator<Item = String> {
         let proxy_rule = format!("meta skuid {} return", self.proxy_uid);
-        let users = self.exclusions.users.iter();
-        let users = users.map(|users| format!("{} return", users.nft_match()));
+        let users = self
+            .exclusions
+            .users
+            .iter()
+            .map(|users| format!("{} return", users.nft_match()));
         [proxy_rule].into_iter().chain(users)
     }
 
@@ -474,16 +477,19 @@ pub(crate) fn carry_over_heartbeats(listing: &str, next: &RedirectConfig) -> Str
     };
     let mut lines = String::new();
     for set in ["alive", "servers4", "servers6"] {
-        let body = listing.split_once(&format!("\tset {set} {{"));
-        let body = body.and_then(|(_, rest)| rest.split_once("\n\t}"));
-        let elements = body.and_then(|(body, _)| body.split_once("elements = {"));
-        let elements = elements.and_then(|(_, rest)| rest.split_once('}'));
+        let body = listing
+            .split_once(&format!("\tset {set} {{"))
+            .and_then(|(_, rest)| rest.split_once("\n\t}"));
+        let elements = body
+            .and_then(|(body, _)| body.split_once("elements = {"))
+            .and_then(|(_, rest)| rest.split_once('}'));
         let elements = elements.map_or("", |(elements, _)| elements).split(',');
         // Elements without an expiry are static and come from the rules.
-        let heartbeats = elements
+        let heartbeats: Vec<&str> = elements
             .map(str::trim)
-            .filter(|element| element.contains("expires"));
-        let heartbeats: Vec<&str> = heartbeats.filter(is_port_unchanged).collect();
+            .filter(|element| element.contains("expires"))
+            .filter(is_port_unchanged)
+            .collect();
         if !heartbeats.is_empty() {
             let _ = writeln!(
                 lines,

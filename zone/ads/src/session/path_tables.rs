@@ -65,8 +65,10 @@ impl Session {
         snapshot: &XdsSnapshot,
     ) -> BTreeSet<Arc<str>> {
         let routes = &self.types[TypeUrl::Route as usize];
-        let old = routes.obsolete_versions(TypeUrl::Route, snapshot).flatten();
-        let old = old.filter(|index| snapshot.get(TypeUrl::Route, &index.name).is_some());
+        let old = routes
+            .obsolete_versions(TypeUrl::Route, snapshot)
+            .flatten()
+            .filter(|index| snapshot.get(TypeUrl::Route, &index.name).is_some());
         let named: BTreeSet<_> = old.flat_map(|index| &index.routes).collect();
         // The content of an earlier stream's index is unknown, but its tables are named `INDEX#...`.
         let is_of_unknown_index = |scope: &str| {
@@ -102,8 +104,10 @@ impl Session {
         if index.routes.is_empty() || self.lacks(TypeUrl::Route, &index.name) {
             return None;
         }
-        let old = self.types[TypeUrl::Route as usize].acked.get(&*index.name);
-        let old = old.and_then(|entry| entry.resource.as_ref());
+        let old = self.types[TypeUrl::Route as usize]
+            .acked
+            .get(&*index.name)
+            .and_then(|entry| entry.resource.as_ref());
         let is_new =
             |name: &&Arc<str>| old.is_none_or(|old| old.routes.binary_search(name).is_err());
         let new: Vec<_> = index.routes.iter().filter(is_new).collect();

@@ -86,8 +86,12 @@ impl TypeState {
                     .collect();
             }
         };
-        let unsent = pending.upserts.iter().chain(&pending.removals);
-        let unsent = unsent.chain(self.quarantine.keys()).map(AsRef::as_ref);
+        let unsent = pending
+            .upserts
+            .iter()
+            .chain(&pending.removals)
+            .chain(self.quarantine.keys())
+            .map(AsRef::as_ref);
         let names = unsent.chain(self.in_flight.names());
         names
             .filter_map(|name| Some((name, self.acked.get(name)?)))

@@ -357,8 +357,10 @@ impl Session {
             state.acked.contains_key(resource.name.as_str())
                 || state.is_quarantined(&resource.name, Some(resource))
         };
-        let current = listeners.acked.get(listener.name.as_str());
-        let current = current.and_then(|entry| entry.resource.as_ref());
+        let current = listeners
+            .acked
+            .get(listener.name.as_str())
+            .and_then(|entry| entry.resource.as_ref());
         // One more of its filter chains may use scopes.
         let lacks_table = |name| !listener.routes.contains(name);
         self.has_scopes()
@@ -367,12 +369,11 @@ impl Session {
                     !current.scoped || current.routes.iter().any(lacks_table)
                 }))
             && !snapshot.of_type(TypeUrl::ScopedRoute).all(|scope| {
-                let subscribed = scope
+                let mut subscribed = scope
                     .routes
                     .iter()
-                    .filter(|name| route_configs.subscription.is_subscribed(name));
-                let mut subscribed =
-                    subscribed.filter_map(|name| snapshot.get(TypeUrl::Route, name));
+                    .filter(|name| route_configs.subscription.is_subscribed(name))
+                    .filter_map(|name| snapshot.get(TypeUrl::Route, name));
                 arrived(scopes, scope)
                     && subscribed.all(|route_config| arrived(route_configs, route_config))
             })

@@ -138,8 +138,10 @@ fn held_filters(slots: &TypeState, name: &str) -> SlotFilters {
         .iter()
         .filter_map(|(_, slot)| slot.as_ref());
     let in_flight = sent.fold(SlotFilters::ALL, |held, slot| held & slot.filters);
-    let acked = slots.acked.get(name);
-    let acked = acked.and_then(|entry| entry.resource.as_ref());
+    let acked = slots
+        .acked
+        .get(name)
+        .and_then(|entry| entry.resource.as_ref());
     let uncertain = slots.uncertain.get(name).into_iter().flatten();
     let versions = [acked].into_iter().chain(uncertain.map(Option::as_ref));
     versions.fold(in_flight, |held, slot| {

@@ -211,8 +211,10 @@ impl TypeState {
         resource: &'a XdsResource,
     ) -> Option<&'a XdsResourceVersion> {
         let name = resource.name.as_str();
-        let entries = [&self.quarantine, &self.retrying].map(|entries| entries.get(name));
-        let mut entries = entries.into_iter().flatten();
+        let mut entries = [&self.quarantine, &self.retrying]
+            .map(|entries| entries.get(name))
+            .into_iter()
+            .flatten();
         match entries.find(|entry| entry.version.as_ref() == resource.version.as_str()) {
             Some(rejected) => Some(&rejected.fallback.as_ref()?.version),
             None => Some(&resource.version),
@@ -289,8 +291,8 @@ impl TypeState {
         let fallback = self
             .quarantine
             .get(name)
-            .or_else(|| self.retrying.get(name));
-        let fallback = fallback.and_then(|rejected| rejected.fallback.as_ref());
+            .or_else(|| self.retrying.get(name))
+            .and_then(|rejected| rejected.fallback.as_ref());
         fallback.is_some_and(|fallback| {
             let entry = self.acked.get(name);
             entry.is_some_and(|entry| entry.version.as_ref() == fallback.version.as_str())

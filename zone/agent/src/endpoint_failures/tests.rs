@@ -5,14 +5,13 @@ use super::*;
 /// Builds a `/clusters` response. Each host is (last octet, failed connections, health check
 /// failing).
 fn page(cluster: &str, hosts: &[(u8, u64, bool)]) -> ClustersPage {
-    let hosts = hosts.iter().map(|(host, failed, unhealthy)| {
+    let hosts: Vec<_> = hosts.iter().map(|(host, failed, unhealthy)| {
         serde_json::json!({
             "address": { "socket_address": { "address": format!("10.0.0.{host}"), "port_value": 6379 } },
             "stats": [{ "name": "cx_total", "value": "9" }, { "name": "cx_connect_fail", "value": failed.to_string() }],
             "health_status": { "failed_active_health_check": unhealthy, "eds_health_status": "HEALTHY" },
         })
-    });
-    let hosts: Vec<_> = hosts.collect();
+    }).collect();
     let pipe = serde_json::json!({ "address": { "pipe": { "path": "/s" } } });
     let page = serde_json::json!({ "cluster_statuses": [
         { "name": cluster, "host_statuses": hosts },
@@ -27,8 +26,13 @@ fn take_report(counts: &mut FailureCounts) -> Vec<(u8, u64, bool)> {
     let entries = counts.unreported.iter();
     let stats = entries.map(|((_, address), stats)| {
         let last = address.to_string();
-        let last = last.trim_start_matches("10.0.0.").split(':').next();
-        let last = last.unwrap().parse().unwrap();
+        let last = last
+            .trim_start_matches("10.0.0.")
+            .split(':')
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap();
         (last, stats.connect_failures, stats.failed_health_check)
     });
     let entries = stats.collect();

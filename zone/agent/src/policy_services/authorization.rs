@@ -35,8 +35,10 @@ impl Authorization for BasicAuthentication {
         let (metadata, _, request) = request.into_parts();
         let metadata = metadata.into_headers();
         let setting = |name: &str| {
-            let value = metadata.get(name).map(http::HeaderValue::as_bytes);
-            let value = value.and_then(|value| str::from_utf8(value).ok());
+            let value = metadata
+                .get(name)
+                .map(http::HeaderValue::as_bytes)
+                .and_then(|value| str::from_utf8(value).ok());
             value.ok_or_else(|| Status::invalid_argument(format!("{name} is missing")))
         };
         let realm = setting(Passwords::REALM_METADATA)?;

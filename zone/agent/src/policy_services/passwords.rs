@@ -124,8 +124,11 @@ impl PasswordChecker {
     ) -> Verdict {
         match self.begin(users, attempt) {
             Ok(mut pending) => {
-                let verdict = pending.wait_for(Option::is_some).await;
-                let verdict = verdict.ok().and_then(|verdict| *verdict);
+                let verdict = pending
+                    .wait_for(Option::is_some)
+                    .await
+                    .ok()
+                    .and_then(|verdict| *verdict);
                 verdict.unwrap_or(Verdict::Overloaded)
             }
             Err(verdict) => verdict,

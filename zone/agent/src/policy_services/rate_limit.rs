@@ -203,8 +203,10 @@ impl ZoneStream {
         batches.send(first).await.map_err(|_| closed())?;
         let mut client = ProxyRateLimitsClient::new(self.zone.clone());
         let open = async {
-            let answers = client.check_rate_limits(ReceiverStream::new(outgoing));
-            let mut answers = answers.await?.into_inner();
+            let mut answers = client
+                .check_rate_limits(ReceiverStream::new(outgoing))
+                .await?
+                .into_inner();
             answers.message().await?.ok_or_else(closed)?;
             Ok(answers)
         };
@@ -317,11 +319,13 @@ mod tests {
     #[test]
     fn different_keys_identify_different_clients() {
         let client = |key: &[(&str, &str)]| {
-            let entries = [&("limit", "policy")].into_iter().chain(key);
-            let entries = entries.map(|(key, value)| Entry {
-                key: (*key).to_owned(),
-                value: (*value).to_owned(),
-            });
+            let entries = [&("limit", "policy")]
+                .into_iter()
+                .chain(key)
+                .map(|(key, value)| Entry {
+                    key: (*key).to_owned(),
+                    value: (*value).to_owned(),
+                });
             let limit = limit(RateLimitDescriptor {
                 entries: entries.collect(),
                 ..RateLimitDescriptor::default()

@@ -237,8 +237,10 @@ impl AcceptedConfig {
         let resources = response
             .resources
             .iter()
-            .filter(|resource| resource.resource.is_some() && !is_trial(&resource.name));
-        let resources = resources.cloned().map(Arc::new).collect();
+            .filter(|resource| resource.resource.is_some() && !is_trial(&resource.name))
+            .cloned()
+            .map(Arc::new)
+            .collect();
         state.offered.push_back((response.nonce.clone(), resources));
         state.has_response = true;
         self.has_listeners_of_zone |= self.source == Source::Zone && response.type_url == LISTENER;

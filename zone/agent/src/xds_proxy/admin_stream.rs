@@ -54,8 +54,10 @@ async fn serve_stream(
         .await
         .map_err(closed)?;
     let mut client = ProxyAdminClient::new(ZoneChannel(forwarder));
-    let requests = client.stream_admin_requests(ReceiverStream::new(queue));
-    let mut requests = requests.await?.into_inner();
+    let mut requests = client
+        .stream_admin_requests(ReceiverStream::new(queue))
+        .await?
+        .into_inner();
     while let Some(request) = requests.message().await? {
         if request.time {
             let now = clock::now().as_millisecond();

@@ -238,8 +238,8 @@ fn cname_to_mesh_hostname_resolves_to_vip() {
 fn unreachable_ipv6_address_is_omitted() {
     let dual_stack = DnsTable::parse(
         br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2","fd00:240::f000:2"]}]}"#,
-    );
-    let dual_stack = dual_stack.unwrap();
+    )
+    .unwrap();
     let ula_unreachable: fn(Ipv6Addr) -> bool = |address| address.segments()[0] != 0xfd00;
     for (kind, is_reachable, expected) in [
         (TYPE::A, ALWAYS_REACHABLE, "240.0.0.2"),

@@ -28,11 +28,13 @@ pub(super) fn verdict(
     let view = &context.view;
     let authorizer = Authorizer::new(&view.mesh, &view.access, view.policies());
     let tag_sets = view.proxy.tag_sets();
-    let decisions = endpoints.iter().map(|endpoint| {
-        let authorization = authorizer.endpoint(&context.access, upstreams, endpoint)?;
-        Some(authorization.decide(&view.mesh.name, &tag_sets))
-    });
-    let mut decisions: Vec<_> = decisions.collect();
+    let mut decisions: Vec<_> = endpoints
+        .iter()
+        .map(|endpoint| {
+            let authorization = authorizer.endpoint(&context.access, upstreams, endpoint)?;
+            Some(authorization.decide(&view.mesh.name, &tag_sets))
+        })
+        .collect();
     let allowing = decisions
         .iter()
         .flatten()

@@ -36,8 +36,11 @@ const RESOURCES: &str = "
 
 fn index(extra: &[&str]) -> Index {
     let mut index = Index::new("east").with_placeholders();
-    let documents = RESOURCES.split("\n---\n").chain([CLIENT, PLAIN]);
-    let documents = documents.chain(extra.iter().copied()).map(resource);
+    let documents = RESOURCES
+        .split("\n---\n")
+        .chain([CLIENT, PLAIN])
+        .chain(extra.iter().copied())
+        .map(resource);
     index.apply(documents.map(|resource| (resource.key.clone(), Some(resource))));
     index
 }

@@ -119,10 +119,11 @@ impl Answer {
                 .iter()
                 .any(|settings| settings.contains_key(name))
         };
-        let undecided = UNDECIDED
+        let undecided: BTreeSet<_> = UNDECIDED
             .into_iter()
-            .filter(|(name, _)| names.contains(name) && is_set(name));
-        let undecided: BTreeSet<_> = undecided.map(|(_, input)| input.to_owned()).collect();
+            .filter(|(name, _)| names.contains(name) && is_set(name))
+            .map(|(_, input)| input.to_owned())
+            .collect();
         Some(AnswerChange {
             route: String::new(),
             before: self.summary.clone(),
@@ -208,8 +209,10 @@ impl SettingsCache {
             answer.fail("403 (no address is allowed)");
         }
         let key = [address(located.gateway), address(&*route.rule)];
-        let of_rule = self.routes.entry(key);
-        let of_rule = of_rule.or_insert_with(|| rule_settings(located.gateway, &route.rule));
+        let of_rule = self
+            .routes
+            .entry(key)
+            .or_insert_with(|| rule_settings(located.gateway, &route.rule));
         answer.settings[2] = of_rule.clone();
         answer.settings[1] = self.of_host(located);
         answer

@@ -81,15 +81,17 @@ impl GatewayResolver {
     ) -> Result<(), String> {
         let table = &mut self.objects.failover;
         // The global control plane sets the zone from the stream on which it got the resource.
-        let remote =
-            resource.filter(|resource| resource.label(label::ORIGIN) == Some(ORIGIN_GLOBAL));
-        let remote = remote.and_then(|resource| Some((resource, resource.label(label::ZONE)?)));
-        let remote = remote.filter(|(_, zone)| **zone != *table.zone);
-        let decoded = remote.map(|(resource, zone)| {
-            let spec = FailoverPort::decode(&resource.spec).map_err(|error| error.to_string())?;
-            Ok::<_, String>(RemotePort::new(spec, zone, &key.mesh).map(Arc::new))
-        });
-        let decoded = decoded.unwrap_or(Ok(None));
+        let remote = resource
+            .filter(|resource| resource.label(label::ORIGIN) == Some(ORIGIN_GLOBAL))
+            .and_then(|resource| Some((resource, resource.label(label::ZONE)?)))
+            .filter(|(_, zone)| **zone != *table.zone);
+        let decoded = remote
+            .map(|(resource, zone)| {
+                let spec =
+                    FailoverPort::decode(&resource.spec).map_err(|error| error.to_string())?;
+                Ok::<_, String>(RemotePort::new(spec, zone, &key.mesh).map(Arc::new))
+            })
+            .unwrap_or(Ok(None));
         let new = decoded.clone().unwrap_or_default();
         let old = table.ports.remove(key);
         self.keys.remove(key);
@@ -99,9 +101,9 @@ impl GatewayResolver {
             .extend(new.clone().map(|new| (key.clone(), new)));
         for (port, other) in [(&old, &new), (&new, &old)] {
             let Some(port) = port else { continue };
-            let other = other.as_ref();
-            let other =
-                other.filter(|other| (&other.gateway, &other.zone) == (&port.gateway, &port.zone));
+            let other = other
+                .as_ref()
+                .filter(|other| (&other.gateway, &other.zone) == (&port.gateway, &port.zone));
             let has_moved = other
                 .is_none_or(|other| (&other.addresses, other.port) != (&port.addresses, port.port));
             for (port, offer) in &port.services {
@@ -145,16 +147,21 @@ impl GatewayResolver {
         let users = self.service_users.keys().filter(|(_, user)| user == name);
         self.dirty_services
             .extend(users.map(|(used, _)| used.service.clone()));
-        let policies = self.objects.edge_policies.keys();
-        let policies = policies.filter(|key| key.kind.as_str() == GlobalTraffic::KIND);
+        let policies = self
+            .objects
+            .edge_policies
+            .keys()
+            .filter(|key| key.kind.as_str() == GlobalTraffic::KIND);
         self.dirty_statuses.extend(policies.cloned());
     }
 
     /// Marks the policies of the Gateways whose backends may have changed.
     pub(super) fn mark_failover_statuses(&mut self) {
         let gateways = &self.objects.failover.gateways;
-        let changed = self.dirty_outputs.iter();
-        let changed = changed.filter_map(|name| gateways.get(name));
+        let changed = self
+            .dirty_outputs
+            .iter()
+            .filter_map(|name| gateways.get(name));
         self.dirty_statuses
             .extend(changed.map(|failover| failover.source.resource.key()));
     }
@@ -217,8 +224,9 @@ impl GatewayResolver {
         }
         for parent in &mut status.parents {
             let gateway = NamespacedName::parse(&parent.gateway);
-            let faults = gateway.map(|name| self.failover_faults(policy, &name));
-            let faults = faults.unwrap_or_default();
+            let faults = gateway
+                .map(|name| self.failover_faults(policy, &name))
+                .unwrap_or_default();
             let messages: Vec<_> = faults.iter().map(|fault| &*fault.message).collect();
             parent
                 .conditions

@@ -97,11 +97,13 @@ impl GatewayResolver {
         let origins = targets()
             .filter_map(|(_, target)| Some((target.key.clone(), origin(&target.key)?)))
             .collect();
-        let services = targets().filter_map(|(policy, target)| {
-            let found = find_service(policy, policy.resolved.service()?, &target.key.mesh, mesh);
-            Some(((target.key.mesh.clone(), policy.meta.key.clone()), found))
-        });
-        let services = services.collect();
+        let services = targets()
+            .filter_map(|(policy, target)| {
+                let found =
+                    find_service(policy, policy.resolved.service()?, &target.key.mesh, mesh);
+                Some(((target.key.mesh.clone(), policy.meta.key.clone()), found))
+            })
+            .collect();
         if !std::mem::take(&mut self.kuma.is_dirty)
             && (&origins, &services) == (&self.kuma.origins, &self.kuma.services)
         {

@@ -88,8 +88,9 @@ impl GatewayResolver {
         let mut undecodable = Vec::new();
         for key in std::mem::take(&mut self.route_inputs.dirty) {
             let stored = self.objects.routes.get_key_value(&key);
-            let decoded = RouteKind::of(&key).zip(stored);
-            let decoded = decoded.map(|(kind, (_, route))| ApiObject::route(kind, route));
+            let decoded = RouteKind::of(&key)
+                .zip(stored)
+                .map(|(kind, (_, route))| ApiObject::route(kind, route));
             let key = stored.map_or_else(|| Arc::new(key), |(shared, _)| Arc::clone(shared));
             let route = decoded.transpose().unwrap_or_else(|reason| {
                 self.objects.routes.remove(&key);

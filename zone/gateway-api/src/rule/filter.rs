@@ -134,17 +134,20 @@ fn find_policy<'a>(
     reference: &api::ObjectRef,
     backends: &mut RouteBackends<'a, '_>,
 ) -> Result<&'a CheckedEdgePolicy, ApiFailure> {
-    let kind = reference.kind.as_deref().and_then(edge::policy_kind);
-    let kind = kind.filter(|kind| {
-        reference.group == api::EDGE_GROUP
-            && !["ClientTrafficPolicy", "GlobalTrafficPolicy"].contains(kind)
-    });
-    let kind = kind.ok_or_else(|| {
-        ApiFailure::new(
-            "InvalidKind",
-            "must be an HTTPRouteFilter or a policy for routes in the group torii.io",
-        )
-    })?;
+    let kind = reference
+        .kind
+        .as_deref()
+        .and_then(edge::policy_kind)
+        .filter(|kind| {
+            reference.group == api::EDGE_GROUP
+                && !["ClientTrafficPolicy", "GlobalTrafficPolicy"].contains(kind)
+        })
+        .ok_or_else(|| {
+            ApiFailure::new(
+                "InvalidKind",
+                "must be an HTTPRouteFilter or a policy for routes in the group torii.io",
+            )
+        })?;
     let name = api::NamespacedName::new(&backends.route.name.namespace, &reference.name);
     let key = stored_key(
         ResourceKey::new(kind, "", &name.resource_name()),
@@ -237,9 +240,8 @@ fn edit_headers(
             }
             check_name(&header.name, format!("{field}.{list}[{index}].name"))?;
             // Envoy would expand format operators, which can read the proxy's environment.
-            let edit = HeaderEdit::new(&header.name, &header.value.replace('%', "%%"), action);
-            let edit =
-                edit.map_err(|(part, cause)| format!("{field}.{list}[{index}].{part}: {cause}"));
+            let edit = HeaderEdit::new(&header.name, &header.value.replace('%', "%%"), action)
+                .map_err(|(part, cause)| format!("{field}.{list}[{index}].{part}: {cause}"));
             edits.values.push(edit?);
         }
     }
@@ -269,17 +271,16 @@ fn share(spec: &api::MirrorFilter, field: &str) -> Result<u32, String> {
         Some(fraction) => (fraction.numerator, fraction.denominator.unwrap_or(100)),
         None => (spec.percent.unwrap_or(100), 100),
     };
-    let share = (u64::from(numerator) * MILLION).checked_div(denominator.into());
-    let share = share
+    let share = (u64::from(numerator) * MILLION)
+        .checked_div(denominator.into())
         .filter(|share| *share <= MILLION)
         .and_then(|share| u32::try_from(share).ok());
     share.ok_or_else(|| format!("{field}: the share must be from 0 to 100 percent"))
 }
 
 fn redirect(spec: &api::RedirectFilter, field: &str) -> Result<ResolvedRedirect, String> {
-    let status = RedirectStatus::from_code(spec.status_code.unwrap_or(302));
-    let status =
-        status.ok_or_else(|| format!("{field}.statusCode: must be 301, 302, 303, 307 or 308"))?;
+    let status = RedirectStatus::from_code(spec.status_code.unwrap_or(302))
+        .ok_or_else(|| format!("{field}.statusCode: must be 301, 302, 303, 307 or 308"))?;
     if !matches!(spec.scheme.as_deref(), None | Some("http" | "https")) {
         return Err(format!("{field}.scheme: must be http or https"));
     }

@@ -117,11 +117,12 @@ impl AddressTable {
             (true, false) => self.of_tags.clone(),
             (false, false) => AddressOutbounds::new(),
         };
-        let claims = reachable
+        let claims: BTreeSet<_> = reachable
             .listed
             .iter()
-            .filter_map(|service| self.by_service.get(service));
-        let claims: BTreeSet<_> = claims.flatten().collect();
+            .filter_map(|service| self.by_service.get(service))
+            .flatten()
+            .collect();
         // The last entry for an address is kept.
         let entries = claims.into_iter().rev();
         addresses.extend(entries.map(|claim| (claim.address, claim.target.clone())));

@@ -96,8 +96,10 @@ impl Index {
         if name.is_empty() || resource.is_none() && !self.meshes.contains_key(name) {
             return Some(Ok(()));
         }
-        let mesh = self.meshes.entry(name.clone());
-        let mesh = mesh.or_insert_with(|| MeshIndex::new(name, &self.context));
+        let mesh = self
+            .meshes
+            .entry(name.clone())
+            .or_insert_with(|| MeshIndex::new(name, &self.context));
         let cross_mesh_version = mesh.cross_mesh_version();
         let had_proxies = mesh.has_proxies();
         let last_known_good = resource

@@ -27,8 +27,11 @@ pub(super) fn requested_subsets(
     service: &str,
     exists: impl Fn(&Tags) -> bool,
 ) -> BTreeSet<Tags> {
-    let by_name = requested.get(service).into_iter().flatten();
-    let by_name = by_name.chain(requested.get(ANY).into_iter().flatten());
+    let by_name = requested
+        .get(service)
+        .into_iter()
+        .flatten()
+        .chain(requested.get(ANY).into_iter().flatten());
     let existing = by_name.filter(|tags| exists(tags)).cloned();
     existing.chain([Tags::new()]).collect()
 }
@@ -103,11 +106,11 @@ impl MeshIndex {
         }
         let names: BTreeSet<&Arc<str>> = tables.services.names().collect();
         let cross_mesh: BTreeSet<Arc<str>> = self.cross_mesh_services().map(Arc::from).collect();
-        let names = names
+        let names: BTreeSet<_> = names
             .into_iter()
             .chain(&cross_mesh)
-            .chain(external_tags.keys());
-        let names: BTreeSet<_> = names.collect();
+            .chain(external_tags.keys())
+            .collect();
         let services = names.into_iter().map(|name| {
             let gateways = if cross_mesh.contains(name) {
                 self.cross_mesh_gateways(name).endpoints
@@ -185,31 +188,34 @@ impl MeshIndex {
         let by_name = names
             .names()
             .values()
-            .flat_map(|hostname| hostname.ports.values());
-        let by_name = by_name.map(|target| &*target.tags);
+            .flat_map(|hostname| hostname.ports.values())
+            .map(|target| &*target.tags);
         let by_route = tables.routes.iter().flat_map(|route| route.destinations());
-        let by_policy = tables.target_refs.effective().iter().flat_map(|route| {
-            let subsets = route
-                .backends
-                .iter()
-                .filter(|backend| !backend.target.tags.is_empty());
-            subsets.flat_map(|backend| {
-                tables
-                    .catalog
-                    .resolve(backend, &route.identity, &tables.zone)
+        let by_policy: Vec<Tags> = tables
+            .target_refs
+            .effective()
+            .iter()
+            .flat_map(|route| {
+                let subsets = route
+                    .backends
+                    .iter()
+                    .filter(|backend| !backend.target.tags.is_empty());
+                subsets.flat_map(|backend| {
+                    tables
+                        .catalog
+                        .resolve(backend, &route.identity, &tables.zone)
+                })
             })
-        });
-        let by_policy: Vec<Tags> = by_policy.collect();
+            .collect();
         let by_route = by_route.chain(&by_policy);
         let mut requested = RequestedTags::new();
         for tags in by_name.chain(by_route).chain(self.route_destinations()) {
             let Some(service) = tags.get(SERVICE) else {
                 continue;
             };
-            let others = tags
+            let others: Tags = tags
                 .iter()
-                .filter(|(key, value)| !matches!(key.as_str(), SERVICE | MESH) && *value != ANY);
-            let others: Tags = others
+                .filter(|(key, value)| !matches!(key.as_str(), SERVICE | MESH) && *value != ANY)
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect();
             if !others.is_empty() {

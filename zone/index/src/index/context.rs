@@ -45,8 +45,11 @@ impl CrossMeshContext {
     /// Returns the certificates of all CAs: those of other meshes sorted by name, then that of
     /// `own_mesh` (mesh-traffic §1.6).
     pub(super) fn all_cas(&self, own_mesh: &str) -> Vec<Arc<SecretData>> {
-        let others = self.cas.iter().filter(|(mesh, _)| *mesh != own_mesh);
-        let others = others.map(|(_, ca)| ca);
+        let others = self
+            .cas
+            .iter()
+            .filter(|(mesh, _)| *mesh != own_mesh)
+            .map(|(_, ca)| ca);
         others.chain(self.cas.get(own_mesh)).cloned().collect()
     }
 }

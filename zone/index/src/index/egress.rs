@@ -44,8 +44,9 @@ impl MeshIndex {
         let remote_services = [
             &context.ingress_routes.remotes,
             &context.ingress_routes.external,
-        ];
-        let remote_services = remote_services.into_iter().filter_map(|all| all.get(mesh));
+        ]
+        .into_iter()
+        .filter_map(|all| all.get(mesh));
         let mut names: BTreeSet<Arc<str>> = BTreeSet::new();
         if settings.uses_zone_egress() {
             names.extend(externals.cloned());
@@ -144,11 +145,15 @@ impl MeshIndex {
         upstreams.externals = externals
             .filter(|(name, _)| !upstreams.remote_services.contains_key(name))
             .filter_map(|(name, external)| {
-                let services = external.services.iter().filter(|entry| {
-                    let zone = entry.tags.get(ZONE);
-                    zone.is_none_or(|zone| *zone == *context.zone)
-                });
-                let services: Vec<_> = services.cloned().collect();
+                let services: Vec<_> = external
+                    .services
+                    .iter()
+                    .filter(|entry| {
+                        let zone = entry.tags.get(ZONE);
+                        zone.is_none_or(|zone| *zone == *context.zone)
+                    })
+                    .cloned()
+                    .collect();
                 let external = ExternalServiceView {
                     services,
                     permitted: true,

@@ -51,8 +51,10 @@ impl Gateways {
     /// Returns the MeshGateways that also select these tags but lose to `winner`, each with whether
     /// its selector is equally specific.
     pub(super) fn shadowed(&self, tags: &Tags, winner: &Gateway) -> Vec<(&Arc<Gateway>, bool)> {
-        let candidates = self.by_selector.candidates(tags);
-        let candidates = candidates.filter_map(|name| self.by_name.get(name));
+        let candidates = self
+            .by_selector
+            .candidates(tags)
+            .filter_map(|name| self.by_name.get(name));
         select::shadowed(candidates, tags, winner)
     }
 

@@ -140,8 +140,9 @@ fn find_service(
     let labels = [
         (label::DISPLAY_NAME, &name.name),
         (label::NAMESPACE, &name.namespace),
-    ];
-    let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
+    ]
+    .into_iter()
+    .filter(|(_, value)| !value.is_empty());
     let targets = [
         TargetRef {
             kind,

@@ -191,8 +191,8 @@ impl GatewayGroup {
 
     /// Returns the targetRef policies, other than routes, that select any listener.
     fn matched(&self, tables: &Tables) -> MatchedPolicies {
-        let listeners = self.listener_tags();
-        let listeners: Vec<_> = listeners
+        let listeners: Vec<_> = self
+            .listener_tags()
             .map(|tags| self.attachment(tags, tables))
             .collect();
         let matched = tables.target_refs.matching(&listeners);
@@ -203,12 +203,14 @@ impl GatewayGroup {
     /// that takes the place of those routes.
     pub(super) fn match_target_refs(&mut self, tables: &Tables) -> RouteChange {
         let mut change = RouteChange::default();
-        let matched = self.listener_tags().map(|tags| {
-            tables
-                .target_refs
-                .matching(&[self.attachment(tags, tables)])
-        });
-        let matched: Vec<_> = matched.collect();
+        let matched: Vec<_> = self
+            .listener_tags()
+            .map(|tags| {
+                tables
+                    .target_refs
+                    .matching(&[self.attachment(tags, tables)])
+            })
+            .collect();
         for (listener, matched) in self.listeners.iter_mut().zip(matched) {
             let routes = matched.filter(|policy| policy.is_route() && self.api_name.is_none());
             let others = matched.filter(|policy| !policy.is_route());
@@ -339,15 +341,18 @@ impl GatewayGroup {
             });
         }
         let gateway = self.gateway.as_ref()?;
-        let listeners = gateway.listeners.iter().zip(&self.listeners);
-        let listeners = listeners.map(|(spec, bound)| {
-            let secrets = certificates(spec).iter().filter_map(secret_name);
-            ServedListener {
-                port: spec.port,
-                tags: Tags::clone(&bound.tags),
-                secrets: secrets.map(|name| name.to_string()).collect(),
-            }
-        });
+        let listeners = gateway
+            .listeners
+            .iter()
+            .zip(&self.listeners)
+            .map(|(spec, bound)| {
+                let secrets = certificates(spec).iter().filter_map(secret_name);
+                ServedListener {
+                    port: spec.port,
+                    tags: Tags::clone(&bound.tags),
+                    secrets: secrets.map(|name| name.to_string()).collect(),
+                }
+            });
         Some(ServedGateway {
             name: gateway.key.name.clone(),
             listeners: listeners.collect(),

@@ -292,8 +292,12 @@ fn all_variants(
     for (mesh, index) in meshes {
         let tables = index.tables();
         let local = tables.services.names();
-        let remote = context.ingress_routes.remotes.get(mesh);
-        let remote = remote.into_iter().flat_map(|services| services.keys());
+        let remote = context
+            .ingress_routes
+            .remotes
+            .get(mesh)
+            .into_iter()
+            .flat_map(|services| services.keys());
         let removed = tables.last_protocols.all().keys();
         for service in local.chain(remote).chain(removed) {
             variants.add(&validation::service_hostname(service));

@@ -189,10 +189,11 @@ fn share_unchanged(
 ) -> RemoteEndpoints {
     let remotes = endpoints.into_iter().map(|(mesh, services)| {
         let mut all = previous.get(mesh).cloned().unwrap_or_default();
-        let removed = all
+        let removed: Vec<Arc<str>> = all
             .keys()
-            .filter(|service| !services.contains_key(&***service));
-        let removed: Vec<Arc<str>> = removed.cloned().collect();
+            .filter(|service| !services.contains_key(&***service))
+            .cloned()
+            .collect();
         for service in removed {
             all.remove(&service);
         }

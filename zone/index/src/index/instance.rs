@@ -34,9 +34,13 @@ impl Index {
         if let Some(backend) = tables.mesh_services.backends().get(service) {
             return self.backend_instance(backend, address);
         }
-        let remotes = self.context.ingress_routes.remotes.get(mesh);
-        let remotes = remotes.and_then(|services| services.get(service));
-        let remotes = remotes.map_or(&[][..], |remote| &remote.remotes);
+        let remotes = self
+            .context
+            .ingress_routes
+            .remotes
+            .get(mesh)
+            .and_then(|services| services.get(service))
+            .map_or(&[][..], |remote| &remote.remotes);
         let local = || {
             let dataplane = self.ready_dataplane(tables, service, address)?;
             Some(ResourceKey::of::<kinds::Dataplane>(mesh, dataplane))
@@ -173,12 +177,17 @@ impl Index {
         let local = tables.and_then(|tables| tables.services.get(service));
         let external_count =
             tables.map_or(0, |tables| tables.externals.for_service(service).count());
-        let remotes = self.context.ingress_routes.remotes.get(mesh);
-        let remotes = remotes.and_then(|services| services.get(service));
+        let remotes = self
+            .context
+            .ingress_routes
+            .remotes
+            .get(mesh)
+            .and_then(|services| services.get(service));
         let local = local.into_iter().flat_map(|service| &service.endpoints);
         let remotes = remotes.into_iter().flat_map(|remote| &remote.remotes);
-        let hosts = local.map(|endpoint| &*endpoint.address);
-        let hosts = hosts.chain(remotes.map(|remote| &*remote.address));
+        let hosts = local
+            .map(|endpoint| &*endpoint.address)
+            .chain(remotes.map(|remote| &*remote.address));
         let counts = hosts.map(|host| self.context.hosts.get(host).map_or(1, |all| all.len()));
         external_count + counts.sum::<usize>()
     }

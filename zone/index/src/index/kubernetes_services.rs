@@ -54,8 +54,10 @@ impl KubernetesServices {
         &self,
         service: &Arc<str>,
     ) -> impl Iterator<Item = (&String, &KubernetesService)> {
-        let entries = self.by_service.range((service.clone(), String::new())..);
-        let entries = entries.take_while(move |(other, _)| other == service);
+        let entries = self
+            .by_service
+            .range((service.clone(), String::new())..)
+            .take_while(move |(other, _)| other == service);
         entries.filter_map(|(_, name)| self.by_name.get_key_value(name))
     }
 }

@@ -180,8 +180,11 @@ impl MeshIndex {
 
     /// Returns whether the proxy is a cross-mesh gateway.
     pub(super) fn is_cross_mesh_gateway(&self, name: &str) -> bool {
-        let group = self.proxies.get(name).map(|(_, group)| group);
-        let group = group.and_then(|group| self.groups.get(group));
+        let group = self
+            .proxies
+            .get(name)
+            .map(|(_, group)| group)
+            .and_then(|group| self.groups.get(group));
         group.is_some_and(GatewayGroup::is_cross_mesh)
     }
 

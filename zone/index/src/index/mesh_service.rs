@@ -92,8 +92,9 @@ impl MeshServices {
             let selected = self
                 .by_key
                 .iter()
-                .filter(|(_, service)| new.selects(service));
-            let selected = selected.map(|(key, _)| key.clone()).collect();
+                .filter(|(_, service)| new.selects(service))
+                .map(|(key, _)| key.clone())
+                .collect();
             self.selections.insert(key.clone(), selected);
         }
     }

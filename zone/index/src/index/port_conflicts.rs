@@ -82,16 +82,18 @@ impl Index {
                 .get(address)
                 .into_iter()
                 .flatten();
-            let gateways = groups.filter_map(|((mesh, group), _)| {
-                let group = self.meshes.get(mesh)?.group(group)?;
-                let proxy = group.members_at(*address).find(|id| is_connected(id))?;
-                let (key, ports) = group.tcp_ports()?;
-                Some((proxy, key, ports))
-            });
-            let gateways: Vec<_> = gateways.collect();
+            let gateways: Vec<_> = groups
+                .filter_map(|((mesh, group), _)| {
+                    let group = self.meshes.get(mesh)?.group(group)?;
+                    let proxy = group.members_at(*address).find(|id| is_connected(id))?;
+                    let (key, ports) = group.tcp_ports()?;
+                    Some((proxy, key, ports))
+                })
+                .collect();
             for (index, (proxy, key, ports)) in gateways.iter().enumerate() {
-                let others = gateways[..index].iter();
-                let others = others.filter(|(_, other, _)| other != key);
+                let others = gateways[..index]
+                    .iter()
+                    .filter(|(_, other, _)| other != key);
                 conflicts.extend(others.filter_map(|(other, other_key, other_ports)| {
                     Some(PortConflict {
                         address: *address,
@@ -114,11 +116,14 @@ impl GatewayGroup {
             return Some((&gateway.key, ports.collect()));
         }
         let gateway = self.api_gateway()?;
-        let listeners = gateway.listeners.one_per_port();
-        let listeners = listeners.filter(|listener| listener.protocol != ListenerProtocol::Udp);
+        let listeners = gateway
+            .listeners
+            .one_per_port()
+            .filter(|listener| listener.protocol != ListenerProtocol::Udp);
         let failover = gateway.failover.iter().filter(|policy| policy.receives());
-        let ports = listeners.map(|listener| listener.port);
-        let ports = ports.chain(failover.map(|failover| failover.port));
+        let ports = listeners
+            .map(|listener| listener.port)
+            .chain(failover.map(|failover| failover.port));
         Some((&gateway.meta.key, ports.collect()))
     }
 

@@ -39,8 +39,10 @@ impl Reachability {
         let references = &settings.reachable_backends;
         let all_tags = services.is_empty();
         let services = services.iter().map(|service| Arc::from(service.as_str()));
-        let backends = references.iter().flat_map(|references| &references.refs);
-        let backends = backends.flat_map(|reference| resolve(reference, proxy, tables));
+        let backends = references
+            .iter()
+            .flat_map(|references| &references.refs)
+            .flat_map(|reference| resolve(reference, proxy, tables));
         Self {
             tag_hostnames: all_tags && mode != Mode::Exclusive,
             tag_addresses: all_tags && (mode != Mode::Exclusive || references.is_none()),

@@ -82,8 +82,9 @@ fn convert_tls(tls: &ExternalTls, first_host: Option<&str>) -> Tls {
     let settings = tls.verification.clone().unwrap_or_default();
     let mode = settings.mode;
     let skips_names = matches!(mode, SkipSan | SkipAll);
-    let first_name = first_host.filter(|host| host.parse::<IpAddr>().is_err());
-    let first_name = first_name.map(|host| host.trim_end_matches('.').to_owned());
+    let first_name = first_host
+        .filter(|host| host.parse::<IpAddr>().is_err())
+        .map(|host| host.trim_end_matches('.').to_owned());
     let source = |source: Option<ExternalDataSource>, is_used: bool| match source {
         Some(source) if is_used => Some(source.to_proto()),
         _ => None,

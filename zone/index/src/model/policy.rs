@@ -83,10 +83,9 @@ impl PolicySet {
     /// Returns the policies that apply to `point` and select these tags.
     pub(crate) fn selecting(&self, point: AttachmentPoint, tags: &Tags) -> Self {
         let by_kind = self.applying_to(point).filter_map(|(kind, table)| {
-            let selecting = table
+            let selecting: ByName = table
                 .iter()
-                .filter(|(_, policy)| policy.selects(tags).is_some());
-            let selecting: ByName = selecting
+                .filter(|(_, policy)| policy.selects(tags).is_some())
                 .map(|(name, policy)| (name.clone(), policy.clone()))
                 .collect();
             (!selecting.is_empty()).then(|| (kind, Arc::new(selecting)))
@@ -206,14 +205,16 @@ impl ListenerPolicies {
 
     /// Recomputes the policies of one kind.
     pub(crate) fn update(&mut self, kind: &'static str, tags: &Tags, all: &PolicySet) {
-        let ranked = all.by_kind_name(kind).filter_map(|policy| {
-            let rank = policy.selects(tags)?;
-            Some(RankedPolicy {
-                policy: policy.clone(),
-                rank,
+        let ranked: Vec<RankedPolicy> = all
+            .by_kind_name(kind)
+            .filter_map(|policy| {
+                let rank = policy.selects(tags)?;
+                Some(RankedPolicy {
+                    policy: policy.clone(),
+                    rank,
+                })
             })
-        });
-        let ranked: Vec<RankedPolicy> = ranked.collect();
+            .collect();
         if ranked.is_empty() {
             self.by_kind.remove(kind);
         } else {

@@ -177,8 +177,10 @@ fn first_invalid_pattern(matcher: &Match) -> Option<(String, String)> {
     let headers = headers
         .filter(|(_, header)| header.r#match() == HeaderType::Regex)
         .map(|(k, header)| (format!("headers[{k}].value"), &header.value));
-    let queries = matcher.query_parameters.iter().enumerate();
-    let queries = queries
+    let queries = matcher
+        .query_parameters
+        .iter()
+        .enumerate()
         .filter(|(_, query)| query.r#match() == QueryType::Regex)
         .map(|(k, query)| (format!("query_parameters[{k}].value"), &query.value));
     let mut patterns = paths.chain(headers).chain(queries);

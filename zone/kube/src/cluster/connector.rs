@@ -44,8 +44,12 @@ impl Connectors {
     /// Fails if the certificates, the server name or the proxy URL cannot be used.
     pub(super) fn new(config: &Config) -> Result<Self, ConnectError> {
         let tls = config.rustls_client_config()?;
-        let name = config.tls_server_name.clone().map(ServerName::try_from);
-        let name = name.transpose().map_err(|_| ConnectError::ServerName)?;
+        let name = config
+            .tls_server_name
+            .clone()
+            .map(ServerName::try_from)
+            .transpose()
+            .map_err(|_| ConnectError::ServerName)?;
         let with_tls = || -> HttpsConnectorBuilder<builderstates::WantsProtocols1> {
             let builder = HttpsConnectorBuilder::new().with_tls_config(tls.clone());
             match name.clone().map(FixedServerNameResolver::new) {

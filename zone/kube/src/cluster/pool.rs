@@ -195,10 +195,10 @@ impl ConnectionPool {
 
 /// Applies [`READ_TIMEOUT`] to a body, and keeps `permit` until the body is dropped.
 fn response_body(body: Incoming, permit: Option<StreamPermit>) -> ResponseBody {
-    let frames = tokio_stream::StreamExt::timeout(BodyStream::new(body), READ_TIMEOUT);
-    let frames = frames.map(move |frame| {
-        let _permit = &permit;
-        Ok(frame??)
-    });
+    let frames =
+        tokio_stream::StreamExt::timeout(BodyStream::new(body), READ_TIMEOUT).map(move |frame| {
+            let _permit = &permit;
+            Ok(frame??)
+        });
     StreamBody::new(frames.boxed())
 }

@@ -289,8 +289,8 @@ mod tests {
         let mut list = |index: usize, names: &[&str]| -> Vec<String> {
             let pods = names
                 .iter()
-                .map(|name| pod(&index.to_string(), name).to_string());
-            let pods = pods.map(|text| Event::InitApply(serde_json::from_str(&text).unwrap()));
+                .map(|name| pod(&index.to_string(), name).to_string())
+                .map(|text| Event::InitApply(serde_json::from_str(&text).unwrap()));
             let events = [Event::Init]
                 .into_iter()
                 .chain(pods)

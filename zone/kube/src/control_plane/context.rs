@@ -77,8 +77,7 @@ impl ConnectedControlPlane {
 /// admin access.
 async fn reissue_token(file: &Path, old_token: &str) -> Result<String, String> {
     let dir = file.parent().unwrap_or_else(|| Path::new(""));
-    let new_token = admin_socket::request_token(dir, ADMIN_TOKEN_TTL).await;
-    let new_token = new_token.map_err(|error| {
+    let new_token = admin_socket::request_token(dir, ADMIN_TOKEN_TTL).await.map_err(|error| {
         let file = file.display();
         format!(
             "the control plane rejected the token in {file}, and issuing a new one failed: {error}"

@@ -84,8 +84,11 @@ impl ControlPlaneClient {
                 }
             }
             attempts.retain(|_, attempt| attempt.expires_at.is_none_or(|at| at > now));
-            let all = attempts.values().flat_map(|attempt| &attempt.candidates);
-            let all = all.cloned().collect();
+            let all = attempts
+                .values()
+                .flat_map(|attempt| &attempt.candidates)
+                .cloned()
+                .collect();
             sink(all).await;
             let expiry = attempts
                 .values()

@@ -122,10 +122,9 @@ fn structural(schema: &Value) -> JSONSchemaProps {
         [name] => result.type_ = Some(name.to_owned()),
         _ => result.x_kubernetes_int_or_string = Some(true),
     }
-    let choices = list("oneOf")
+    let choices: Vec<_> = list("oneOf")
         .map(|choice| &choice["const"])
-        .chain(list("enum"));
-    let choices: Vec<_> = choices
+        .chain(list("enum"))
         .filter(|name| name.is_string())
         .cloned()
         .map(JSON)

@@ -53,7 +53,9 @@ pub(crate) fn assert_all_have_effect(kind: &str, objects: impl Fn(Value) -> Valu
 
 #[test]
 fn every_kind_outside_registry_is_tested() {
-    let kinds = definitions().into_iter().map(|crd| crd.spec.names.kind);
-    let kinds = kinds.filter(|kind| registry::by_name(kind).is_none());
+    let kinds = definitions()
+        .into_iter()
+        .map(|crd| crd.spec.names.kind)
+        .filter(|kind| registry::by_name(kind).is_none());
     assert_eq!(kinds.collect::<Vec<_>>(), TESTED);
 }

@@ -54,8 +54,9 @@ pub(super) fn registry_kind(kind: &str, has_mesh_field: bool) -> JSONSchemaProps
 /// Converts a JSON Schema to one that neither rejects nor prunes anything. The descriptions name
 /// the types instead.
 fn descriptions_only(source: &Value) -> JSONSchemaProps {
-    let items = source.get("items");
-    let items = items.filter(|items| items["properties"].is_object());
+    let items = source
+        .get("items")
+        .filter(|items| items["properties"].is_object());
     let properties = source["properties"].as_object().map(|fields| {
         let fields = fields.iter();
         fields.map(|(name, field)| (name.clone(), descriptions_only(field)))

@@ -108,8 +108,9 @@ async fn read_spec(
     Ok(match key.kind {
         WatchedKind::Secret => {
             let api = Api::<Secret>::namespaced(client.clone(), &key.namespace);
-            let secret = Box::pin(api.get_opt(&key.name)).await?;
-            let secret = secret.filter(|secret| secret.type_.as_deref() == Some(TLS_SECRET_TYPE));
+            let secret = Box::pin(api.get_opt(&key.name))
+                .await?
+                .filter(|secret| secret.type_.as_deref() == Some(TLS_SECRET_TYPE));
             secret.map(|secret| {
                 json!(TLSSecret {
                     certificate: text(&secret.data, "tls.crt"),
@@ -127,9 +128,9 @@ async fn read_spec(
         }
         WatchedKind::OpaqueSecret => {
             let api = Api::<Secret>::namespaced(client.clone(), &key.namespace);
-            let secret = Box::pin(api.get_opt(&key.name)).await?;
-            let secret =
-                secret.filter(|secret| secret.type_.as_deref() == Some(OPAQUE_SECRET_TYPE));
+            let secret = Box::pin(api.get_opt(&key.name))
+                .await?
+                .filter(|secret| secret.type_.as_deref() == Some(OPAQUE_SECRET_TYPE));
             secret.map(|secret| {
                 let data = used_entries(key, cache, None, secret.data);
                 json!(OpaqueSecret { data })

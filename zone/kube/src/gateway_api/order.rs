@@ -184,8 +184,11 @@ impl ChangeGate {
 /// Returns the namespace of an object, and those of the ListenerSets and Gateways that it attaches to,
 /// whose policies also apply to it.
 fn namespaces(key: &WatchedKey, cache: &ClusterCache) -> Vec<Arc<str>> {
-    let parents = cache.selection().parents(key).iter();
-    let parents = parents.filter(|parent| parent.kind.is_target() && cache.is_forwarded(parent));
+    let parents = cache
+        .selection()
+        .parents(key)
+        .iter()
+        .filter(|parent| parent.kind.is_target() && cache.is_forwarded(parent));
     let inherited = parents.flat_map(|parent| namespaces(parent, cache));
     inherited.chain([Arc::clone(&key.namespace)]).collect()
 }
@@ -210,8 +213,9 @@ async fn outdated(
         listed.entry(namespace).or_default().insert(version);
     }
     let differs = |namespace: &&Arc<str>| {
-        let cached = cache.api_objects(kind, namespace);
-        let cached = cached.map(|(name, object)| (name, &*object.uid, object.generation));
+        let cached = cache
+            .api_objects(kind, namespace)
+            .map(|(name, object)| (name, &*object.uid, object.generation));
         !cached.eq(listed.get(&***namespace).into_iter().flatten().copied())
     };
     Ok(namespaces.iter().filter(differs).cloned().collect())
@@ -291,8 +295,9 @@ impl<'a> KumaPolicyCheck<'a> {
         kind: WatchedKind,
     ) -> Result<Vec<(ResourceKey, WatchedKey)>, String> {
         let context = self.context;
-        let listed = list::<Guarded<DynamicObject>>(&context.client, kind, None).await;
-        let listed = listed.map_err(|error| format!("failed to list its policies: {error}"))?;
+        let listed = list::<Guarded<DynamicObject>>(&context.client, kind, None)
+            .await
+            .map_err(|error| format!("failed to list its policies: {error}"))?;
         let mut policies: Vec<_> = listed
             .into_iter()
             .filter_map(|policy| policy.0.ok())

@@ -30,8 +30,10 @@ impl ResourceOwner {
             let name = labels[label::DISPLAY_NAME].as_str();
             let name = name.or_else(|| resource["name"].as_str());
             let suffix = name.and_then(|name| Some(name.rsplit_once('.')?.1));
-            let namespace = labels[label::NAMESPACE].as_str().or(suffix);
-            let namespace = namespace.unwrap_or("default");
+            let namespace = labels[label::NAMESPACE]
+                .as_str()
+                .or(suffix)
+                .unwrap_or("default");
             Self::Global(references::targets(namespace, &resource["spec"]))
         } else if labels[CLUSTER_LABEL] == cluster {
             Self::ThisCluster

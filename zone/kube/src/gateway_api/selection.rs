@@ -121,8 +121,9 @@ impl Selection {
         let edges = self
             .needed_by
             .range((kind.key(namespace, ""), WatchedKey::first())..);
-        let keys = edges.map(|(key, _)| key);
-        let keys = keys.take_while(|key| key.kind == kind && *key.namespace == *namespace);
+        let keys = edges
+            .map(|(key, _)| key)
+            .take_while(|key| key.kind == kind && *key.namespace == *namespace);
         self.stale.extend(keys.cloned());
     }
 

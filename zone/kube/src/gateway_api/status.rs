@@ -215,8 +215,10 @@ impl StatusReports {
                 "spec.parametersRef is not supported for global Gateways. Remove it, and set it on the class torii of each cluster",
             ),
             Some(reference) => {
-                let verdict = self.classes.get(&*key.name);
-                let verdict = verdict.filter(|verdict| verdict.reference == reference)?;
+                let verdict = self
+                    .classes
+                    .get(&*key.name)
+                    .filter(|verdict| verdict.reference == reference)?;
                 verdict.problem.as_deref()
             }
         };

@@ -145,8 +145,9 @@ impl<'a> StatusPatch<'a> {
     fn conditions(&self, before: &Value, conditions: &[ApiCondition]) -> Value {
         let generation = self.object.generation;
         let updated = conditions.iter().map(|condition| {
-            let old = items(&before["conditions"]).find(|old| old["type"] == condition.r#type);
-            let old = old.unwrap_or(&Value::Null);
+            let old = items(&before["conditions"])
+                .find(|old| old["type"] == condition.r#type)
+                .unwrap_or(&Value::Null);
             let status = json!(condition.status);
             // The zone waits for acknowledgments, as after its restart. That changes nothing yet.
             let is_pending = [PROGRAMMED, SERVED].contains(&&*condition.r#type)

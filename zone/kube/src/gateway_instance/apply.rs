@@ -96,8 +96,10 @@ pub(crate) async fn apply_if_changed<K: AppliedKind>(
         Some(cached) => Some(cached.clone()),
         // The cache may be behind, or the object has another owner.
         None => {
-            let stored = api.get_metadata_opt(&workload.name).await;
-            let stored = stored.map_err(|error| failed(error.into()))?;
+            let stored = api
+                .get_metadata_opt(&workload.name)
+                .await
+                .map_err(|error| failed(error.into()))?;
             stored.map(|stored| stored.metadata)
         }
     };
@@ -113,8 +115,10 @@ pub(crate) async fn apply_if_changed<K: AppliedKind>(
         let recorded = recorded_digest(stored);
         if last.is_none() && recorded.is_some() && recorded == recorded_digest(object.meta()) {
             // The object may have been edited while no controller was running.
-            let whole = api.get_opt(&workload.name).await;
-            let whole = whole.map_err(|error| failed(error.into()))?;
+            let whole = api
+                .get_opt(&workload.name)
+                .await
+                .map_err(|error| failed(error.into()))?;
             let unedited = whole.filter(|whole| has_fields(&json!(whole), &json!(object)));
             *last = unedited.map(|whole| AppliedManifest {
                 digest,

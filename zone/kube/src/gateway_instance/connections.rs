@@ -50,8 +50,10 @@ impl LostConnections {
             }
         }
         let suspected = instances.into_iter().filter_map(|instance| {
-            let count = connected.get(&(&*instance.id.0, &*instance.service));
-            let count = count.copied().unwrap_or_default();
+            let count = connected
+                .get(&(&*instance.id.0, &*instance.service))
+                .copied()
+                .unwrap_or_default();
             (count < instance.ready).then_some((instance.id, count))
         });
         let before = std::mem::replace(&mut self.suspected, suspected.collect());

@@ -246,8 +246,10 @@ fn desired_replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>)
     let Some(observed) = observed else {
         return desired;
     };
-    let last_requested = observed.annotations().get(REPLICAS_ANNOTATION);
-    let last_requested = last_requested.and_then(|replicas| replicas.parse().ok());
+    let last_requested = observed
+        .annotations()
+        .get(REPLICAS_ANNOTATION)
+        .and_then(|replicas| replicas.parse().ok());
     let is_this_controller = |manager: &str| manager == FIELD_MANAGER;
     let owns_replicas = observed.replica_managers().any(is_this_controller);
     match desired {

@@ -201,10 +201,13 @@ async fn apply_objects(
         // The zone replaces the zone tag with its own name.
         let mut tags = workload.tags.clone();
         tags.remove(torii_resource::tags::ZONE);
-        let token = context.zone.gateway_token(&claims.mesh, &tags, TOKEN_TTL);
-        let token = token.await.map_err(|error| {
-            ReconcileError::Reported(InstanceError::TokenIssueFailed(error.to_string()))
-        })?;
+        let token = context
+            .zone
+            .gateway_token(&claims.mesh, &tags, TOKEN_TTL)
+            .await
+            .map_err(|error| {
+                ReconcileError::Reported(InstanceError::TokenIssueFailed(error.to_string()))
+            })?;
         let stored = cluster::apply(client, &build_secret(workload, &token, &context.ca)).await;
         stored.map_err(|error| ReconcileError::from_write("Secret", error))?;
     }

@@ -73,8 +73,8 @@ pub(super) fn build(
         }
     }
     // Without the labels of `spec.infrastructure`, because some labels change what a policy does.
-    let labels = [(MANAGED_BY_LABEL, FIELD_MANAGER), (label::MESH, mesh)];
-    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let labels = [(MANAGED_BY_LABEL, FIELD_MANAGER), (label::MESH, mesh)]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     Some(MeshAccessLog {
         api_version: <MeshAccessLog as k8s_openapi::Resource>::API_VERSION.to_owned(),
         kind: <MeshAccessLog as k8s_openapi::Resource>::KIND.to_owned(),

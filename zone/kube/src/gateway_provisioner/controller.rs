@@ -221,17 +221,18 @@ fn reflect_definitions(
         });
         let added = current.keys().filter(|id| !before.contains_key(*id));
         let ids = before.keys().chain(added);
-        let changed = ids.filter(|id| before.get(*id) != current.get(*id));
-        let changed = changed.map(|id| {
-            let object = DynamicObject::new(&id.1, &gateway_kind()).within(&id.0);
-            writer.apply_watcher_event(&if current.contains_key(id) {
-                Event::Apply(object.clone())
-            } else {
-                Event::Delete(object.clone())
-            });
-            object
-        });
-        let changed: Vec<_> = changed.collect();
+        let changed: Vec<_> = ids
+            .filter(|id| before.get(*id) != current.get(*id))
+            .map(|id| {
+                let object = DynamicObject::new(&id.1, &gateway_kind()).within(&id.0);
+                writer.apply_watcher_event(&if current.contains_key(id) {
+                    Event::Apply(object.clone())
+                } else {
+                    Event::Delete(object.clone())
+                });
+                object
+            })
+            .collect();
         previous = Some(current);
         stream::iter(changed)
     });
@@ -374,8 +375,9 @@ impl Provisioner {
             && is_daemon_set
         {
             let selector = Selector::from_iter(selector(&name.1));
-            let nodes = node_addresses(&context.client, selector, &daemon_set.metadata).await;
-            let nodes = nodes.map_err(ReconcileError::Transient)?;
+            let nodes = node_addresses(&context.client, selector, &daemon_set.metadata)
+                .await
+                .map_err(ReconcileError::Transient)?;
             // Without any address, DNS records would be deleted while the only pod is replaced.
             if !nodes.is_empty() {
                 record.nodes = nodes;

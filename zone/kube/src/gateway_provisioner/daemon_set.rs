@@ -138,7 +138,9 @@ pub(super) fn ready_nodes(pods: &[Pod], daemon_set: &ObjectMeta) -> Vec<String> 
             let mut conditions = status.conditions.iter().flatten();
             conditions.any(|found| found.type_ == "Ready" && found.status == "True")
         });
-    let addresses = ready.flat_map(|status| status.host_ips.iter().flatten());
-    let addresses: BTreeSet<_> = addresses.map(|address| address.ip.clone()).collect();
+    let addresses: BTreeSet<_> = ready
+        .flat_map(|status| status.host_ips.iter().flatten())
+        .map(|address| address.ip.clone())
+        .collect();
     addresses.into_iter().collect()
 }

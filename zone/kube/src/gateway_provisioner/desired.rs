@@ -133,17 +133,21 @@ impl<'a> DesiredGateway<'a> {
             return None;
         }
         // They come last, because some load balancers check the health of only the first port.
-        let failover = definition.failover_ports.iter().map(|&number| GatewayPort {
-            number,
-            is_udp: false,
-        });
-        let failover = failover.filter(|port| !definition.ports.contains(port));
-        let ports = definition.ports.iter().copied().chain(failover);
-        let ports = ports.map(|GatewayPort { number, is_udp }| {
-            let protocol = if is_udp { "UDP" } else { "TCP" };
-            let name = format!("{}-{number}", protocol.to_lowercase());
-            service_port(name, protocol, number.into())
-        });
+        let failover = definition
+            .failover_ports
+            .iter()
+            .map(|&number| GatewayPort {
+                number,
+                is_udp: false,
+            })
+            .filter(|port| !definition.ports.contains(port));
+        let ports = definition.ports.iter().copied().chain(failover).map(
+            |GatewayPort { number, is_udp }| {
+                let protocol = if is_udp { "UDP" } else { "TCP" };
+                let name = format!("{}-{number}", protocol.to_lowercase());
+                service_port(name, protocol, number.into())
+            },
+        );
         let mesh = self.mesh();
         let annotations = &self.proxy_annotations;
         let mut objects =

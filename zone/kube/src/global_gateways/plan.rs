@@ -33,10 +33,9 @@ pub(super) fn copy_of(resource: &Value, kind: &ApiResource) -> Option<DynamicObj
     let labels = [
         (label::ORIGIN, ORIGIN_GLOBAL),
         (MANAGED_BY_LABEL, FIELD_MANAGER),
-    ];
-    let labels = labels
-        .into_iter()
-        .chain(get(label::MESH).map(|mesh| (label::MESH, mesh)));
+    ]
+    .into_iter()
+    .chain(get(label::MESH).map(|mesh| (label::MESH, mesh)));
     copy.labels_mut()
         .extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
     Some(copy)

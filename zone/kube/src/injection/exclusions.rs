@@ -17,8 +17,12 @@ pub(super) fn exclusion_flags(annotations: &StringMap) -> Result<Vec<String>, St
     let mut flags = vec![format!("--exclude-inbound-ports={READINESS_PORT}")];
     let annotation = |suffix: &str| {
         let key = format!("traffic.kuma.io/exclude-{suffix}");
-        let text = annotations.get(&key).map(String::as_str);
-        let text: String = text.unwrap_or_default().split_whitespace().collect();
+        let text: String = annotations
+            .get(&key)
+            .map(String::as_str)
+            .unwrap_or_default()
+            .split_whitespace()
+            .collect();
         (key, text)
     };
     for (suffix, check) in [

@@ -45,11 +45,11 @@ pub(super) fn injection_source(
             InjectionSource::Disabled
         });
     }
-    let inherited = namespace.and_then(|namespace| namespace.metadata.labels.as_ref());
-    let inherited = inherited
+    let inherited = namespace
+        .and_then(|namespace| namespace.metadata.labels.as_ref())
         .map(|labels| parse_bool(INJECTION_LABEL, labels))
-        .transpose();
-    let inherited = inherited.map_err(|reason| format!("invalid namespace label: {reason}"))?;
+        .transpose()
+        .map_err(|reason| format!("invalid namespace label: {reason}"))?;
     Ok(if inherited.flatten() == Some(true) {
         InjectionSource::NamespaceLabel
     } else {

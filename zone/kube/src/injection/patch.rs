@@ -163,8 +163,8 @@ impl SidecarInjector<'_> {
             add(["spec", "initContainers"], all_init_containers.into()),
             add(["spec", "containers"], containers),
         ]);
-        let pull_secrets = serde_json::from_value(pod["spec"]["imagePullSecrets"].clone());
-        let mut pull_secrets: Vec<LocalObjectReference> = pull_secrets.unwrap_or_default();
+        let mut pull_secrets: Vec<LocalObjectReference> =
+            serde_json::from_value(pod["spec"]["imagePullSecrets"].clone()).unwrap_or_default();
         self.settings.proxy.add_pull_secrets(&mut pull_secrets);
         if !pull_secrets.is_empty() {
             patch
@@ -173,8 +173,10 @@ impl SidecarInjector<'_> {
         }
         // The API server rejects scheduling gates on a pod that names its node.
         if pod["spec"]["nodeName"].is_null() {
-            let gates = pod["spec"]["schedulingGates"].as_array();
-            let mut gates = gates.cloned().unwrap_or_default();
+            let mut gates = pod["spec"]["schedulingGates"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
             gates.retain(|gate| gate["name"] != TOKEN_GATE);
             gates.push(json!({ "name": TOKEN_GATE }));
             patch.0.push(add(["spec", "schedulingGates"], gates.into()));

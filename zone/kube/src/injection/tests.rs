@@ -218,8 +218,11 @@ fn agent_accepts_sidecar_arguments_for_any_probe() {
         }));
         // Expands variables as the kubelet does.
         let expand = |argument: &Value| {
-            let parts = argument.as_str().unwrap().split("$$");
-            let parts = parts.map(|part| part.replace("$(INSTANCE_IP)", "10.0.0.7"));
+            let parts = argument
+                .as_str()
+                .unwrap()
+                .split("$$")
+                .map(|part| part.replace("$(INSTANCE_IP)", "10.0.0.7"));
             parts.collect::<Vec<_>>().join("$")
         };
         let arguments = pod["spec"]["initContainers"][1]["args"].as_array().unwrap();

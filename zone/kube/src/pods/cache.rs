@@ -185,8 +185,10 @@ impl PodCache {
 
     /// Returns the Services that select a pod with these labels.
     fn services_of(&self, namespace: &str, labels: &StringMap) -> Vec<NamespacedName> {
-        let services = self.services.in_namespace(namespace);
-        let services = services.filter(|service| service.selects(labels));
+        let services = self
+            .services
+            .in_namespace(namespace)
+            .filter(|service| service.selects(labels));
         services.map(namespaced_name).collect()
     }
 
@@ -210,14 +212,16 @@ impl PodCache {
     /// Returns the Services in a pod's namespace that select or list it, sorted by name.
     fn services_for<'a>(&'a self, pod: &'a SlimPod) -> Vec<Cow<'a, SlimService>> {
         let has_slices = !self.services_listing(pod).is_empty();
-        let services = self.services.in_namespace(pod.namespace_name());
-        let services = services.filter_map(|service| {
-            if service.selects(pod.labels()) {
-                return Some(Cow::Borrowed(service));
-            }
-            let id = has_slices.then(|| namespaced_name(service))?;
-            resolve_for_pod(service, self.slices_of(&id), pod).map(Cow::Owned)
-        });
+        let services = self
+            .services
+            .in_namespace(pod.namespace_name())
+            .filter_map(|service| {
+                if service.selects(pod.labels()) {
+                    return Some(Cow::Borrowed(service));
+                }
+                let id = has_slices.then(|| namespaced_name(service))?;
+                resolve_for_pod(service, self.slices_of(&id), pod).map(Cow::Owned)
+            });
         services.collect()
     }
 
@@ -227,11 +231,13 @@ impl PodCache {
         let service = self.service(namespace, name)?;
         let pods = self.pods.in_namespace(namespace);
         let selected = pods.filter(|pod| !pod.is_not_running() && service.selects(pod.labels()));
-        let listed = self.slices_of(id).flat_map(SlimSlice::addresses);
-        let listed = listed.map(|address| {
-            let mut pods = self.pods.in_namespace(namespace);
-            pods.find(|pod| pod.has_address(address))
-        });
+        let listed = self
+            .slices_of(id)
+            .flat_map(SlimSlice::addresses)
+            .map(|address| {
+                let mut pods = self.pods.in_namespace(namespace);
+                pods.find(|pod| pod.has_address(address))
+            });
         let pods: Vec<_> = selected.map(Some).chain(listed).collect();
         let proxies: Vec<_> = pods.iter().flatten().copied().collect();
         // Without a selector, the slices have the target ports.
@@ -249,8 +255,10 @@ impl PodCache {
         let pods = pods
             .into_iter()
             .map(|pod| Some(self.mesh(pod.filter(|pod| pod.has_inbounds())?)));
-        let others = self.other_pods.in_namespace(namespace);
-        let others = others.filter(|labels| service.selects_by(|key| labels.get(key)));
+        let others = self
+            .other_pods
+            .in_namespace(namespace)
+            .filter(|labels| service.selects_by(|key| labels.get(key)));
         convert_service(&service, pods.chain(others.map(|_| None)), templates)
     }
 

@@ -281,8 +281,8 @@ mod tests {
                 ("kuma.io/transparent-proxying-inbound-port", "15006"),
                 ("kuma.io/transparent-proxying-outbound-port", "15001"),
                 ("kuma.io/reachable-backends", text),
-            ];
-            let annotations = annotations.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            ]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
             let document = transparent_proxying(&annotations.into_iter().collect());
             document.map(|document| document.unwrap()["reachableBackends"].clone())
         };

@@ -29,8 +29,10 @@ pub(crate) async fn delete_orphans(
         resources_by_kind.push((kind, resources.map_err(|error| error.to_string())?.0));
     }
     // List pods after the resources, so that a resource without a pod is certainly orphaned.
-    let pods = scope.list(client).await;
-    let pods = pods.map_err(|error| error.to_string())?;
+    let pods = scope
+        .list(client)
+        .await
+        .map_err(|error| error.to_string())?;
     for (kind, resources) in resources_by_kind {
         for key in find_orphans(kind, &resources, &pods, origin) {
             let deleted = zone.delete(kind, &key).await;
@@ -48,11 +50,15 @@ fn find_orphans(
     pods: &[SlimPod],
     origin: &PodOrigin,
 ) -> Vec<ResourceKey> {
-    let present = pods.iter().filter(|pod| !pod.has_terminated());
-    let present: BTreeSet<NamespacedName> = present.map(namespaced_name).collect();
+    let present: BTreeSet<NamespacedName> = pods
+        .iter()
+        .filter(|pod| !pod.has_terminated())
+        .map(namespaced_name)
+        .collect();
     let orphaned = resources.iter().filter(|resource| {
-        let pod = origin.registered_by(kind, resource);
-        let pod = pod.or_else(|| origin.created_for(kind, resource));
+        let pod = origin
+            .registered_by(kind, resource)
+            .or_else(|| origin.created_for(kind, resource));
         pod.is_some_and(|pod| !present.contains(&pod))
     });
     orphaned

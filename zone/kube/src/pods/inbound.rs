@@ -76,8 +76,8 @@ pub(super) fn build_inbounds<'a>(
             .spec
             .ports
             .iter()
-            .filter(|port| is_tcp(&port.protocol));
-        let ports = ports.filter_map(|port| Some((port, target_port(pod, port)?)));
+            .filter(|port| is_tcp(&port.protocol))
+            .filter_map(|port| Some((port, target_port(pod, port)?)));
         targeted.extend(ports.clone().map(|(_, (number, _))| number));
         let is_ignored = service.is_ignored();
         if is_ignored.map_err(|reason| format!("Service {}: {reason}", service.name_any()))? {
@@ -186,12 +186,14 @@ fn port_name(container: Option<&SlimContainer>, number: u32) -> String {
 
 /// Returns whether connections to `port` bypass the pod's sidecar.
 pub(super) fn is_excluded(pod: &SlimPod, port: u32) -> bool {
-    let list = pod
+    let list: Option<String> = pod
         .annotations()
-        .get("traffic.kuma.io/exclude-inbound-ports");
-    let list: Option<String> = list.map(|list| list.split_whitespace().collect());
-    let ranges = list.and_then(|list| parse_port_ranges(&list).ok());
-    let mut ranges = ranges.into_iter().flatten();
+        .get("traffic.kuma.io/exclude-inbound-ports")
+        .map(|list| list.split_whitespace().collect());
+    let mut ranges = list
+        .and_then(|list| parse_port_ranges(&list).ok())
+        .into_iter()
+        .flatten();
     ranges.any(|range| u16::try_from(port).is_ok_and(|port| range.contains(port)))
 }
 

@@ -35,8 +35,7 @@ impl OtherPods {
             }
             Event::InitDone => {
                 let mut listed = std::mem::take(&mut self.listed);
-                let ids = self.current.keys().chain(listed.keys());
-                let ids: BTreeSet<_> = ids.cloned().collect();
+                let ids: BTreeSet<_> = self.current.keys().chain(listed.keys()).cloned().collect();
                 let changes = ids.into_iter().flat_map(|id| {
                     let labels = listed.remove(&id);
                     self.put(id, labels)

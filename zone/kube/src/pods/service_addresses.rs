@@ -47,13 +47,16 @@ fn routed_addresses(
     let balancers = service.status.load_balancer.ingress.iter();
     // In this mode, Kubernetes sends even traffic from pods through the load balancer.
     let balancers = balancers.filter(|ingress| ingress.ip_mode != "Proxy");
-    let ports = spec.ports.iter().filter(|port| is_tcp(&port.protocol));
-    let ports = ports.filter_map(|port| {
-        Some(KubernetesServicePort {
-            port: port.port.try_into().ok()?,
-            service: service.service_tag(port.port),
-        })
-    });
+    let ports = spec
+        .ports
+        .iter()
+        .filter(|port| is_tcp(&port.protocol))
+        .filter_map(|port| {
+            Some(KubernetesServicePort {
+                port: port.port.try_into().ok()?,
+                service: service.service_tag(port.port),
+            })
+        });
     let mut converted = KubernetesService {
         cluster_ips: parse_ips(spec.cluster_ips.iter().chain([&spec.cluster_ip])),
         external_ips: parse_ips(

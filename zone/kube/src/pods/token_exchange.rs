@@ -192,8 +192,12 @@ impl PodTokenExchange {
     async fn read_token(&self, name: &str) -> Result<String, ExchangeError> {
         let secrets = Api::<Secret>::namespaced(self.client.clone(), &self.system_namespace);
         let secret = secrets.get(name).await.map_err(ApiError::from)?;
-        let token = secret.data.unwrap_or_default().remove("token");
-        let token = token.unwrap_or_default().0;
+        let token = secret
+            .data
+            .unwrap_or_default()
+            .remove("token")
+            .unwrap_or_default()
+            .0;
         Ok(String::from_utf8_lossy(&token).trim().to_owned())
     }
 }

@@ -83,12 +83,12 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
         move |resource| StoredResource::new(resource, &cluster),
         queue.sink(SyncEvent::ControlPlane),
     ));
-    let evaluated = context
+    let evaluated: Vec<_> = context
         .kinds
         .iter()
         .map(|kind| kind.name)
-        .filter(|kind| has_status(kind));
-    let evaluated: Vec<_> = evaluated.collect();
+        .filter(|kind| has_status(kind))
+        .collect();
     if !evaluated.is_empty() {
         let control_plane = context.control_plane.clone();
         queue

@@ -57,13 +57,15 @@ impl BodyQueue {
         let source = peer.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |peer| peer.remote.ip());
         // A body without a `Content-Length` counts as the largest possible one.
         let size = request.body().size_hint().upper();
-        let size = u32::try_from(size.unwrap_or_else(|| MAX_BODY_BYTES.into())).ok();
-        let size = size.filter(|size| *size <= MAX_BODY_BYTES);
-        let size = size.ok_or(StatusCode::PAYLOAD_TOO_LARGE)?;
+        let size = u32::try_from(size.unwrap_or_else(|| MAX_BODY_BYTES.into()))
+            .ok()
+            .filter(|size| *size <= MAX_BODY_BYTES)
+            .ok_or(StatusCode::PAYLOAD_TOO_LARGE)?;
         let read = async {
             let permits = self.reserve(source, size).await;
-            let bytes = to_bytes(request.into_body(), size as usize).await;
-            let bytes = bytes.map_err(|_| StatusCode::BAD_REQUEST)?;
+            let bytes = to_bytes(request.into_body(), size as usize)
+                .await
+                .map_err(|_| StatusCode::BAD_REQUEST)?;
             Ok(QueuedBody { bytes, permits })
         };
         let read = tokio::time::timeout(READ_TIMEOUT, read).await;

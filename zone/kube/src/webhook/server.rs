@@ -133,12 +133,12 @@ async fn inject_sidecar(
 /// Parses an AdmissionReview. The object is not typed, so that it keeps the fields of newer
 /// Kubernetes versions.
 fn parse(bytes: &[u8]) -> Result<AdmissionRequest<DynamicObject>, StatusCode> {
-    let review = serde_json::from_slice::<AdmissionReview<DynamicObject>>(bytes);
-    let review = review.map_err(|error| {
-        // The message can quote the object.
-        tracing::debug!(column = error.column(), "failed to parse AdmissionReview");
-        StatusCode::BAD_REQUEST
-    })?;
+    let review =
+        serde_json::from_slice::<AdmissionReview<DynamicObject>>(bytes).map_err(|error| {
+            // The message can quote the object.
+            tracing::debug!(column = error.column(), "failed to parse AdmissionReview");
+            StatusCode::BAD_REQUEST
+        })?;
     review.try_into().map_err(|_| StatusCode::BAD_REQUEST)
 }
 

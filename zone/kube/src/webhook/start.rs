@@ -65,8 +65,9 @@ async fn listen_with_retry(
 }
 
 async fn listen(flags: &KubeFlags, client: &Client) -> Result<(TcpListener, WebhookCerts), String> {
-    let certs = WebhookCerts::load_or_create(client, &flags.namespace, &flags.webhook_service);
-    let certs = certs.await.map_err(|error| error.to_string())?;
+    let certs = WebhookCerts::load_or_create(client, &flags.namespace, &flags.webhook_service)
+        .await
+        .map_err(|error| error.to_string())?;
     let address = flags.webhook_address;
     let listener = TcpListener::bind(address).await.map_err(|error| {
         format!("failed to listen on {address}: {error}. Free the port or set --webhook-address")

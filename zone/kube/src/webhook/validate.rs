@@ -130,15 +130,15 @@ fn check_document(
     mode: &Mode,
     warnings: &mut Vec<String>,
 ) -> Result<(), Box<Status>> {
-    let parsed = format::from_json(document.as_bytes(), "object", &ReadOptions::default());
-    let parsed = parsed.map_err(|error| match &error {
-        FormatError::Invalid(documents) => invalid_fields(
-            documents
-                .iter()
-                .flat_map(|invalid| invalid.violations.iter()),
-        ),
-        FormatError::Syntax { .. } => invalid(&error.to_string()),
-    })?;
+    let parsed = format::from_json(document.as_bytes(), "object", &ReadOptions::default())
+        .map_err(|error| match &error {
+            FormatError::Invalid(documents) => invalid_fields(
+                documents
+                    .iter()
+                    .flat_map(|invalid| invalid.violations.iter()),
+            ),
+            FormatError::Syntax { .. } => invalid(&error.to_string()),
+        })?;
     warnings.extend(parsed.warnings.iter().map(ToString::to_string));
     let resource = &parsed.resource;
     admit(resource, None, mode).map_err(|violations| invalid_fields(violations.iter()))?;

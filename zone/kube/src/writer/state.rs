@@ -275,8 +275,10 @@ impl ControlPlaneWriter {
     /// Returns when there is work without another event. The time may have passed.
     pub(crate) fn deadline(&self, now: Instant) -> Option<Instant> {
         let unplanned = (!self.unplanned.is_empty()).then_some(now);
-        let request = self.writes.ready_at(now);
-        let request = request.or_else(|| self.deletions.ready_at(now));
+        let request = self
+            .writes
+            .ready_at(now)
+            .or_else(|| self.deletions.ready_at(now));
         let timer = self.timers.first().map(|(at, _)| *at);
         [unplanned, request, timer].into_iter().flatten().min()
     }
@@ -368,8 +370,13 @@ impl ControlPlaneWriter {
         let is_ready = |at: &Instant| *at <= now && self.writes.keys.is_empty();
         self.deletions.ready_at(now).filter(is_ready)?;
         let (last, _) = self.deletions.keys.last()?;
-        let keys = self.deletions.keys.iter().rev().take(MAX_DELETIONS);
-        let keys = keys.take_while(|(position, _)| position == last);
+        let keys = self
+            .deletions
+            .keys
+            .iter()
+            .rev()
+            .take(MAX_DELETIONS)
+            .take_while(|(position, _)| position == last);
         Some((
             self.kinds[*last],
             keys.map(|(_, key)| key.clone()).collect(),

@@ -136,9 +136,9 @@ fn on_api_server(fixture: &Fixture, objects: &[Value]) -> BTreeMap<String, Value
 
 fn on_control_plane(object: &Value) -> Result<Value, String> {
     let text = object.to_string();
-    let document = format::from_json(text.as_bytes(), "case", &ReadOptions::default());
-    let document = document.map_err(|error| error.to_string())?;
-    let admitted = admit(&document.resource, None, &Mode::Global);
-    let admitted = admitted.map_err(|error| error.to_string())?;
+    let document = format::from_json(text.as_bytes(), "case", &ReadOptions::default())
+        .map_err(|error| error.to_string())?;
+    let admitted =
+        admit(&document.resource, None, &Mode::Global).map_err(|error| error.to_string())?;
     Ok(serde_json::from_slice(&admitted.spec).unwrap())
 }

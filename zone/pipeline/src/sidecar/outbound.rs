@@ -41,8 +41,10 @@ impl<'a> OutboundRenderer<'a> {
             // TrafficRoute applies.
             rendered.services.insert(Arc::from(outbound.service));
             if let Some((node, target)) = self.sidecar.outbound(outbound, &mut rendered.report) {
-                let services = target.destinations().map(WeightedDestination::service);
-                let services = services.chain(target.consulted.iter().map(String::as_str));
+                let services = target
+                    .destinations()
+                    .map(WeightedDestination::service)
+                    .chain(target.consulted.iter().map(String::as_str));
                 rendered.services.extend(services.map(Arc::from));
                 rendered
                     .resources

@@ -200,15 +200,18 @@ impl OutboundCache {
         &self,
         services: &BTreeSet<Arc<str>>,
     ) -> Option<BTreeSet<OutboundKey>> {
-        let keys = services.iter().flat_map(|service| {
-            let first = self
-                .by_service
-                .partition_point(|(other, _)| other < service);
-            self.by_service[first..]
-                .iter()
-                .take_while(move |(other, _)| other == service)
-        });
-        let keys: BTreeSet<_> = keys.map(|(_, key)| key.clone()).collect();
+        let keys: BTreeSet<_> = services
+            .iter()
+            .flat_map(|service| {
+                let first = self
+                    .by_service
+                    .partition_point(|(other, _)| other < service);
+                self.by_service[first..]
+                    .iter()
+                    .take_while(move |(other, _)| other == service)
+            })
+            .map(|(_, key)| key.clone())
+            .collect();
         self.prefers_incremental(keys.len()).then_some(keys)
     }
 

@@ -91,8 +91,10 @@ impl SharedSidecarState {
         };
         let tags = client.map(|_| tags_header(&view.proxy.tag_sets()));
         let externals = client.iter().flat_map(|client| &client.upstreams.externals);
-        let denied = externals.filter(|(_, external)| !external.permitted);
-        let denied = denied.map(|(name, _)| name.clone()).collect();
+        let denied = externals
+            .filter(|(_, external)| !external.permitted)
+            .map(|(name, _)| name.clone())
+            .collect();
         if is_shared {
             view.proxy = Arc::new(template(&view.proxy, client));
         }
@@ -149,8 +151,12 @@ impl SharedSidecarState {
             DnsMode::Port(port) => DnsMode::Port(*port),
         };
         let key = input_key(&unnamed(&view.proxy, networking), features);
-        let hostnames = view.outbound.as_ref().map(|client| &client.hostnames);
-        let hostnames = hostnames.cloned().unwrap_or_default();
+        let hostnames = view
+            .outbound
+            .as_ref()
+            .map(|client| &client.hostnames)
+            .cloned()
+            .unwrap_or_default();
         let render = || DnsTable::new(view, features, &mode, hostnames.clone());
         let shared = self.dns_tables.get_or_insert((key, mode.clone()), render);
         let mut table = lock(&shared);
@@ -204,9 +210,11 @@ fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy
         ..networking
     };
     let mut template = unnamed(proxy, networking);
-    let labels = WORKLOAD_LABELS.map(|key| Some((key, proxy.identity.labels.get(key)?)));
-    let labels = labels.into_iter().flatten();
-    let labels = labels.filter(|(key, _)| client.is_none() || *key == label::NAMESPACE);
+    let labels = WORKLOAD_LABELS
+        .map(|key| Some((key, proxy.identity.labels.get(key)?)))
+        .into_iter()
+        .flatten()
+        .filter(|(key, _)| client.is_none() || *key == label::NAMESPACE);
     template.identity.labels = labels.collect();
     template
 }

@@ -96,12 +96,12 @@ fn inline_routes_and_certificates(
                 .as_object_mut()
                 .unwrap();
             let references = context.remove("tlsCertificateSdsSecretConfigs").unwrap();
-            let certificates = references
+            let certificates: Vec<&Value> = references
                 .as_array()
                 .unwrap()
                 .iter()
-                .map(|item| &secrets[item["name"].as_str().unwrap()]["tlsCertificate"]);
-            let certificates: Vec<&Value> = certificates.collect();
+                .map(|item| &secrets[item["name"].as_str().unwrap()]["tlsCertificate"])
+                .collect();
             context.insert("tlsCertificates".to_owned(), json!(certificates));
         }
         for filter in network_filters(chain) {

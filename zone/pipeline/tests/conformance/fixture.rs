@@ -224,8 +224,8 @@ pub(crate) fn gateway(
         .0
         .iter()
         .map(|item| (item, 0))
-        .chain(documents.iter().zip(created_revisions));
-    let all = all.map(|(document, created_revision)| resource(document, created_revision));
+        .chain(documents.iter().zip(created_revisions))
+        .map(|(document, created_revision)| resource(document, created_revision));
     index.apply(
         all.map(|item| (item.key.clone(), Some(item)))
             .collect::<Vec<_>>(),
@@ -316,21 +316,22 @@ fn route(rng: &mut SeededRng, n: usize, number: usize, service: &str) -> Value {
 /// back to a shorter prefix, and few have a regex, so that the tree has many lists.
 fn large_route(rng: &mut SeededRng, service: &str) -> Value {
     let name = format!("large-{service}");
-    let rules = (0..110).map(|n| {
-        let mut matcher = r#match(rng);
-        if rng.percent(90) {
-            let suffix = *rng.pick(&["", "/x", "/b", "x", "/b/c"]);
-            let path = format!("{}{suffix}", rng.pick(&PATHS[1..]));
-            matcher["path"] = json!({ "match": rng.pick(&["PREFIX", "EXACT"]), "value": path });
-        }
-        if rng.percent(70) {
-            matcher["headers"] = json!([header_match(rng)]);
-        }
-        let mut rule = rule(rng, &format!("{name}/{n}"));
-        rule["matches"] = json!([matcher]);
-        rule
-    });
-    let rules: Vec<Value> = rules.collect();
+    let rules: Vec<Value> = (0..110)
+        .map(|n| {
+            let mut matcher = r#match(rng);
+            if rng.percent(90) {
+                let suffix = *rng.pick(&["", "/x", "/b", "x", "/b/c"]);
+                let path = format!("{}{suffix}", rng.pick(&PATHS[1..]));
+                matcher["path"] = json!({ "match": rng.pick(&["PREFIX", "EXACT"]), "value": path });
+            }
+            if rng.percent(70) {
+                matcher["headers"] = json!([header_match(rng)]);
+            }
+            let mut rule = rule(rng, &format!("{name}/{n}"));
+            rule["matches"] = json!([matcher]);
+            rule
+        })
+        .collect();
     let hostnames: &[&str] = if rng.percent(50) {
         &[]
     } else {

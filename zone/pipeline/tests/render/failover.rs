@@ -64,10 +64,10 @@ pub(crate) fn policy(kind: &str, name: &str, failover: &str) -> String {
 
 /// Returns the FailoverPort of another zone, with the names of Services and whether each is ready.
 pub(crate) fn offer(zone: &str, address: &str, port: u16, services: &[(&str, bool)]) -> String {
-    let services = services
+    let services: Vec<_> = services
         .iter()
-        .map(|(name, ready)| json!({"name": format!("ns/{name}"), "port": 80, "ready": ready}));
-    let services: Vec<_> = services.collect();
+        .map(|(name, ready)| json!({"name": format!("ns/{name}"), "port": 80, "ready": ready}))
+        .collect();
     let spec =
         json!({"gateway": "ns/edge", "addresses": [address], "port": port, "services": services});
     format!(
@@ -189,8 +189,8 @@ fn configuration_matches_golden_file() {
     }
     let rendered = render_gateway(&view(&index));
     assert_eq!(problem_lines(&rendered.errors), [""; 0]);
-    let document = ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked);
-    let document = document.unwrap();
+    let document =
+        ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked).unwrap();
     let listener = &document.listeners["edge.ns:failover:15443"];
     let mut settings = insta::Settings::new();
     settings.set_snapshot_path("../golden/failover");

@@ -72,9 +72,10 @@ impl Evidence {
                 if self.effective.contains(&leaf.path) || self.warned.contains(&leaf.path) {
                     continue;
                 }
-                let edits = leaf.edits(variant, &case.variants);
-                let edits = edits.filter_map(|edited| admit(&edited).ok());
-                let mut edits = edits.filter(|edited| edited.spec != resource.spec);
+                let mut edits = leaf
+                    .edits(variant, &case.variants)
+                    .filter_map(|edited| admit(&edited).ok())
+                    .filter(|edited| edited.spec != resource.spec);
                 if is_warned(&leaf) {
                     // One edit suffices to notice that an ignored field has been implemented.
                     let edited = edits.next();
@@ -130,10 +131,11 @@ fn check_kind(kind: &KindEntry, cases: &[Case], exceptions: &[Exception]) -> Vec
         fields.retain(|parent, _| parent == path || !covers(parent, path));
         fields.entry(path.clone()).or_default();
     }
-    let excepted = exceptions
+    let excepted: Vec<_> = exceptions
         .iter()
-        .filter(|exception| exception.kinds.iter().any(|kind| kind == name));
-    let excepted: Vec<_> = excepted.flat_map(|exception| &exception.fields).collect();
+        .filter(|exception| exception.kinds.iter().any(|kind| kind == name))
+        .flat_map(|exception| &exception.fields)
+        .collect();
     let mut unused: BTreeSet<_> = excepted.iter().collect();
     let mut problems = evidence.problems.clone();
     for (path, is_discriminator) in &fields {
@@ -169,8 +171,9 @@ fn every_field_has_effect_or_warning() {
     let problems: Vec<String> = thread::scope(|scope| {
         let cases = &cases;
         let exceptions = &exceptions;
-        let checks = kinds.map(|kind| scope.spawn(move || check_kind(kind, cases, exceptions)));
-        let checks: Vec<_> = checks.collect();
+        let checks: Vec<_> = kinds
+            .map(|kind| scope.spawn(move || check_kind(kind, cases, exceptions)))
+            .collect();
         let results = checks.into_iter().map(|check| check.join().unwrap());
         results.flatten().collect()
     });

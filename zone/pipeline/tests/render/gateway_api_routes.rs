@@ -303,16 +303,19 @@ const HOSTNAMES: [&str; 6] = [
 fn listeners() -> impl Strategy<Value = String> {
     let hostname = prop::option::of(select(&HOSTNAMES[..]));
     prop::collection::vec((hostname, any::<bool>()), 1..4).prop_map(|listeners| {
-        let listeners = listeners.iter().enumerate().map(|(n, (hostname, secure))| {
-            let hostname = hostname.map(|name| format!(", hostname: {name}"));
-            let port = if *secure {
-                "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}"
-            } else {
-                "port: 80, protocol: HTTP"
-            };
-            format!("{{name: l{n}, {port}{}}}", hostname.unwrap_or_default())
-        });
-        let listeners: Vec<_> = listeners.collect();
+        let listeners: Vec<_> = listeners
+            .iter()
+            .enumerate()
+            .map(|(n, (hostname, secure))| {
+                let hostname = hostname.map(|name| format!(", hostname: {name}"));
+                let port = if *secure {
+                    "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}"
+                } else {
+                    "port: 80, protocol: HTTP"
+                };
+                format!("{{name: l{n}, {port}{}}}", hostname.unwrap_or_default())
+            })
+            .collect();
         gateway(&format!("listeners: [{}]", listeners.join(", ")))
     })
 }

@@ -86,8 +86,8 @@ fn vip_for(table: &Value, name: &str) -> String {
         .as_array()
         .unwrap()
         .iter()
-        .find(|record| record["name"] == name);
-    let record = record.unwrap_or_else(|| panic!("{name} is not in {table}"));
+        .find(|record| record["name"] == name)
+        .unwrap_or_else(|| panic!("{name} is not in {table}"));
     record["ips"][0].as_str().unwrap().to_owned()
 }
 

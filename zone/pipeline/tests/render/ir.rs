@@ -72,8 +72,10 @@ fn every_source_is_field_of_input_resource() {
         );
         for (key, field) in sources {
             // A later document replaces an earlier one with the same key.
-            let resource = resources.iter().rfind(|item| item.key.to_string() == key);
-            let resource = resource.unwrap_or_else(|| panic!("{name}: {key} does not exist"));
+            let resource = resources
+                .iter()
+                .rfind(|item| item.key.to_string() == key)
+                .unwrap_or_else(|| panic!("{name}: {key} does not exist"));
             let document = json!(universal::to_json(resource).unwrap());
             assert!(
                 lookup(&document, &field).is_some(),

@@ -65,8 +65,8 @@ fn compare_case(dir: &Path) -> Vec<String> {
     let mut index = Index::new(if has_zone { "test-zone" } else { "" }).with_placeholders();
     // The Secrets have no real data, so the index substitutes placeholders.
     let inputs = read("inputs.yaml");
-    let documents = inputs.split("\n---\n");
-    let documents: Vec<_> = documents
+    let documents: Vec<_> = inputs
+        .split("\n---\n")
         .filter(|text| !text.contains("type: Secret"))
         .collect();
     let (resources, _) = parse_resources(&documents.join("\n---\n"));
@@ -153,8 +153,11 @@ fn normalize(value: &Value) -> Value {
                                 .any(|other| other["match"]["prefix"] == prefix)
                         })
                     };
-                    let rest = routes.iter().filter(|route| !is_half(route));
-                    let mut rest: Vec<_> = rest.map(normalize).collect();
+                    let mut rest: Vec<_> = routes
+                        .iter()
+                        .filter(|route| !is_half(route))
+                        .map(normalize)
+                        .collect();
                     // No request reaches the second of two routes with the same match.
                     rest.dedup_by(|second, first| second["match"] == first["match"]);
                     (name.clone(), rest.into())

@@ -83,8 +83,8 @@ fn local_dataplane_addresses_are_excluded_from_gateway() {
             ("localhost", "127.0.0.1"),
             ("inside.example.com", "127.0.0.1"),
             ("gw.example.com", "10.0.0.1"),
-        ];
-        let resolved = resolved.map(|(name, address)| (name, address.parse().unwrap()));
+        ]
+        .map(|(name, address)| (name, address.parse().unwrap()));
         let first = parse_resources(GATEWAY).0;
         let second = parse_resources(&app(address, port)).0;
         let mut orders = Vec::new();

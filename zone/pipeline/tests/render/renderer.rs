@@ -348,8 +348,9 @@ networking: {address: 127.0.1.1, inbound: [{port: 1, state: NotReady, tags: {kum
 fn error_locations(fixture: &mut Fixture) -> Vec<String> {
     let Rendered { errors, notes, .. } = fixture.render();
     let all = errors.iter().chain(&notes);
-    let errors = all.filter(|problem| problem.severity != Severity::Warning);
-    let errors = errors.map(|error| format!("{} {}", error.resource.name, error.field));
+    let errors = all
+        .filter(|problem| problem.severity != Severity::Warning)
+        .map(|error| format!("{} {}", error.resource.name, error.field));
     // The second route never has endpoints.
     let errors =
         errors.filter(|error| !(error.starts_with("second") && error.ends_with("destination")));

@@ -201,8 +201,8 @@ fn inbound_without_mtls_has_plaintext_listener_and_local_cluster() {
     assert_eq!(rendered.resources.len(), 2);
     let listener = rendered
         .resources
-        .get(TypeUrl::Listener, "inbound:127.0.0.2:8080");
-    let listener = listener.unwrap();
+        .get(TypeUrl::Listener, "inbound:127.0.0.2:8080")
+        .unwrap();
     assert_eq!(&*listener.clusters[0], "localhost:9090");
     assert!(listener.secrets.is_empty());
 }
@@ -340,8 +340,11 @@ networking:
     assert_eq!(source_address("localhost:8082"), None);
     assert_eq!(clusters["localhost:8082"]["type"], "STRICT_DNS");
     let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
-    let names = listeners.keys().map(String::as_str);
-    let names: Vec<_> = names.filter(|name| name.starts_with("inbound:")).collect();
+    let names: Vec<_> = listeners
+        .keys()
+        .map(String::as_str)
+        .filter(|name| name.starts_with("inbound:"))
+        .collect();
     assert_eq!(
         names,
         [

@@ -65,8 +65,10 @@ impl RateLimitFilters {
             assignments.insert(name.to_owned(), FilterAssignment { filter, per_route });
             filters[filter].push((name, limit));
         }
-        let resources = filters.iter().enumerate();
-        let resources = resources.map(|(filter, limits)| Arc::new(filter_resource(filter, limits)));
+        let resources = filters
+            .iter()
+            .enumerate()
+            .map(|(filter, limits)| Arc::new(filter_resource(filter, limits)));
         Self {
             assignments,
             resources: resources.collect(),

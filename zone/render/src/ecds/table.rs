@@ -46,8 +46,8 @@ fn convert_route(host: &[u8], route: &Bytes, rate_limits: &RateLimitFilters) -> 
     // route's destination and actions.
     let host = String::from_utf8_lossy(host);
     let bucket = format!("{host} {}", XdsResourceVersion::from_body(route_match));
-    let bucket_metadata = [(BUCKET_KEY, bucket), (POLICY_KEY, policy.clone())];
-    let bucket_metadata = bucket_metadata.map(|(key, value)| (key, Kind::StringValue(value)));
+    let bucket_metadata = [(BUCKET_KEY, bucket), (POLICY_KEY, policy.clone())]
+        .map(|(key, value)| (key, Kind::StringValue(value)));
     let bucket_metadata = wire::encode_struct(&bucket_metadata.into());
     // Protobuf keeps the last map entry for a key, so this replaces the existing one.
     let bucket_metadata =

@@ -83,8 +83,11 @@ impl HostTables {
             let mut pairs = last.hosts.iter().zip(&table.hosts);
             last.hosts.len() == table.hosts.len() && pairs.all(|(old, new)| Arc::ptr_eq(old, new))
         };
-        let wildcards = self.wildcards.take().filter(is_current);
-        let wildcards = wildcards.unwrap_or_else(|| part(table.hosts.clone()));
+        let wildcards = self
+            .wildcards
+            .take()
+            .filter(is_current)
+            .unwrap_or_else(|| part(table.hosts.clone()));
         let encoded = self
             .encoded_wildcards
             .get_or_insert_with(EncodedTable::unpatched);

@@ -24,8 +24,11 @@ pub(super) fn header(tags: &str) -> HeaderValueOption {
 /// FaultInjection that the route applies, so that the sidecar does not apply it again.
 pub(super) fn adjust_for_route(tags: &str, forward: &Forward, route: &mut Route) {
     let backends = &forward.backends;
-    let marked = forward.traffic.fault.as_ref();
-    let marked = marked.map(|fault| format!("{tags}{}", fault.applied_tag()));
+    let marked = forward
+        .traffic
+        .fault
+        .as_ref()
+        .map(|fault| format!("{tags}{}", fault.applied_tag()));
     let targets = backends.iter().map(|backend| &backend.target);
     let external: Vec<&str> = targets
         .filter(|target| target.is_external())

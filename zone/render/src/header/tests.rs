@@ -76,10 +76,9 @@ fn envoy_accepts_all_escaped_values() {
         .into_iter()
         .chain(INVALID_OPERATORS)
         .map(str::to_owned);
-    let headers = plain.chain(others).map(|text| {
+    let headers: Vec<_> = plain.chain(others).map(|text| {
             json!({ "header": { "key": "x-a", "value": escape_value(&text) }, "keepEmptyValue": true })
-        });
-    let headers: Vec<_> = headers.collect();
+        }).collect();
     let mut listener = envoy_validate::http_listener(json!({}));
     let manager = &mut listener["filterChains"][0]["filters"][0]["typedConfig"];
     manager["routeConfig"]["requestHeadersToAdd"] = headers.clone().into();

@@ -35,8 +35,9 @@ const STREAM_IDLE_TIMEOUT_MILLIS: u32 = 3_600_000;
 /// Builds the filters that close the connections of denied clients. `name` is that of their statistics.
 pub(super) fn permission_filters(chain: &InboundChain, name: &str) -> Vec<Filter> {
     let permissions = chain.connection_permissions.iter();
-    let filters = permissions.filter_map(|permission| rbac::filter(&chain.mesh, name, permission));
-    let mut filters: Vec<_> = filters.collect();
+    let mut filters: Vec<_> = permissions
+        .filter_map(|permission| rbac::filter(&chain.mesh, name, permission))
+        .collect();
     filters.dedup();
     filters
 }
@@ -136,8 +137,11 @@ fn routes(chain: &InboundChain, permissive: bool) -> RouteConfiguration {
     };
     let limited = chain.rate_limits.iter().map(|limit| {
         let mut route = route(chain, source::matchers(&limit.clients));
-        let bucket = limit.value.as_ref().map(rate_limit::config);
-        let bucket = bucket.map(|bucket| (rate_limit::FILTER.to_owned(), wire::any(&bucket)));
+        let bucket = limit
+            .value
+            .as_ref()
+            .map(rate_limit::config)
+            .map(|bucket| (rate_limit::FILTER.to_owned(), wire::any(&bucket)));
         route.typed_per_filter_config.extend(bucket);
         route
     });

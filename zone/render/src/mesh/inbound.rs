@@ -48,8 +48,11 @@ pub fn render(inbound: &ir::Inbound, reuse_port: bool) -> XdsResource {
         filter_chains: chains,
         ..Listener::default()
     };
-    let collector = chain.tracing.iter().map(|tracing| tracing.cluster.clone());
-    let collector = collector.chain(access_log::clusters(&chain.logs));
+    let collector = chain
+        .tracing
+        .iter()
+        .map(|tracing| tracing.cluster.clone())
+        .chain(access_log::clusters(&chain.logs));
     super::encode_listener(listener, &inbound.tags)
         .with_clusters(collector.chain([Arc::from(chain.cluster.as_str())]))
         .with_secrets(secrets)

@@ -137,8 +137,11 @@ fn policies(
         .chain([(None, other_names)])
         .filter_map(|(sni, rule)| {
             let principals = principals(mesh, access, sni, wanted);
-            let name = ["MeshTrafficPermission"].into_iter().chain(sni);
-            let name = name.collect::<Vec<_>>().join(":");
+            let name = ["MeshTrafficPermission"]
+                .into_iter()
+                .chain(sni)
+                .collect::<Vec<_>>()
+                .join(":");
             (!principals.is_empty()).then(|| (name, policy(rule, principals)))
         });
     policies.collect()
@@ -157,22 +160,30 @@ fn principals(
             .as_deref()
             .is_none_or(|name| Some(name) == sni)
     };
-    let rules = access.rules.iter().enumerate();
-    let rules = rules.filter(|(_, rule)| wanted(rule.action) && applies(rule));
-    let with_exceptions = rules.map(|(index, rule)| {
-        let others = access
-            .overriding(index)
-            .filter(|other| !wanted(other.action) && applies(other));
-        let except: Vec<_> = others.map(|other| &other.client).collect();
-        (&rule.client, except)
-    });
-    let with_exceptions: Vec<_> = with_exceptions.collect();
+    let rules = access
+        .rules
+        .iter()
+        .enumerate()
+        .filter(|(_, rule)| wanted(rule.action) && applies(rule));
+    let with_exceptions: Vec<_> = rules
+        .map(|(index, rule)| {
+            let others = access
+                .overriding(index)
+                .filter(|other| !wanted(other.action) && applies(other));
+            let except: Vec<_> = others.map(|other| &other.client).collect();
+            (&rule.client, except)
+        })
+        .collect();
     // Neighbors usually have the same exceptions, which are then listed once.
     let groups = with_exceptions.chunk_by(|(_, left), (_, right)| left == right);
     let principals = groups.flat_map(|group| {
         let clients = group.iter().map(|(condition, _)| client(mesh, condition));
-        let except = group.iter().take(1).flat_map(|(_, except)| except);
-        let except: Vec<_> = except.map(|condition| client(mesh, condition)).collect();
+        let except: Vec<_> = group
+            .iter()
+            .take(1)
+            .flat_map(|(_, except)| except)
+            .map(|condition| client(mesh, condition))
+            .collect();
         if except.is_empty() {
             return clients.collect();
         }
@@ -186,8 +197,11 @@ fn principals(
 /// Builds a principal that requires the tags and the SPIFFE ID in the peer's certificate. Tags are
 /// listed in order, with the service last.
 fn client(mesh: &str, condition: &ClientCondition) -> Principal {
-    let others = condition.tags.iter().filter(|(key, _)| *key != SERVICE);
-    let others = others.map(|(key, value)| format!("kuma://{key}/{value}"));
+    let others = condition
+        .tags
+        .iter()
+        .filter(|(key, _)| *key != SERVICE)
+        .map(|(key, value)| format!("kuma://{key}/{value}"));
     let service = condition
         .tags
         .get(SERVICE)

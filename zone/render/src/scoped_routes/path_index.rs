@@ -43,8 +43,9 @@ pub(super) fn encode(
         wire::append(&mut index, tag::host::ROUTES, &route.encode_to_vec());
     }
     let enabled = filters.iter().map(|name| (*name, filter_config::enabled()));
-    let configs = enabled.chain([(PATH_FILTER, script(keys))]);
-    let configs = configs.map(|(name, config)| (name, config.encode_to_vec()));
+    let configs = enabled
+        .chain([(PATH_FILTER, script(keys))])
+        .map(|(name, config)| (name, config.encode_to_vec()));
     index.extend(wire::encode_map(
         tag::host::TYPED_PER_FILTER_CONFIG,
         configs,
@@ -57,8 +58,9 @@ pub(super) fn encode(
 fn script(keys: &BTreeMap<&str, String>) -> Any {
     let entries = keys
         .iter()
-        .map(|(prefix, key)| format!("[{}] = {}", lua_string(prefix), lua_string(key)));
-    let entries = entries.collect::<Vec<_>>().join(", ");
+        .map(|(prefix, key)| format!("[{}] = {}", lua_string(prefix), lua_string(key)))
+        .collect::<Vec<_>>()
+        .join(", ");
     let lengths: BTreeSet<_> = keys.keys().map(|prefix| prefix.len()).collect();
     let lengths = lengths
         .iter()

@@ -199,8 +199,10 @@ impl LargeHost {
         output: &mut XdsSnapshot,
     ) -> Option<Vec<u8>> {
         let all = &self.routes.list;
-        let places = all.iter().map(|route| route.place.as_ref());
-        let places: Vec<_> = places.collect::<Option<_>>()?;
+        let places: Vec<_> = all
+            .iter()
+            .map(|route| route.place.as_ref())
+            .collect::<Option<_>>()?;
         let min_routes = limits.table_routes * (1 + self.settings.len() / SETTINGS_BYTES);
         let mut leaves = leaves::partition(places, min_routes);
         if leaves.len() < 2 {
@@ -208,8 +210,12 @@ impl LargeHost {
         }
         leaves.entry("").or_default();
 
-        let filters = all.iter().flat_map(|route| &route.filters[..]);
-        let filters: BTreeSet<_> = filters.chain(&self.filters).map(String::as_str).collect();
+        let filters: BTreeSet<_> = all
+            .iter()
+            .flat_map(|route| &route.filters[..])
+            .chain(&self.filters)
+            .map(String::as_str)
+            .collect();
         let head = TableView::new(&original.body).head;
         // Only the first lookup of a request enables and disables filters.
         let mut switches = view::retain(&head, |field, _| {
@@ -218,8 +224,10 @@ impl LargeHost {
         switches.extend(filters.iter().flat_map(|name| name.bytes()));
         let head = view::without(&head, &[tag::table::TYPED_PER_FILTER_CONFIG]);
         let of_routes = self.routes.clusters();
-        let of_policies = original.clusters.iter();
-        let of_policies = of_policies.filter(|name| !of_routes.contains(name));
+        let of_policies = original
+            .clusters
+            .iter()
+            .filter(|name| !of_routes.contains(name));
         let common = CommonInputs {
             head,
             settings: self.settings.clone(),

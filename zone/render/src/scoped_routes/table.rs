@@ -229,8 +229,11 @@ impl Table {
             ..RouteConfiguration::default()
         };
         fields.push(extra_fields.encode_to_vec().into());
-        let scopes = domains.iter().map(|host| scope_key(&original.name, host));
-        let scopes = scopes.map(|key| scope(&key, &key, &name)).collect();
+        let scopes = domains
+            .iter()
+            .map(|host| scope_key(&original.name, host))
+            .map(|key| scope(&key, &key, &name))
+            .collect();
         let resource = XdsResource::from_body(name, Bytes::from(fields.concat()))
             .with_filters(content.filters)
             .with_clusters(content.clusters)

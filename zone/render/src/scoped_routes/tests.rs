@@ -38,8 +38,10 @@ fn host(domains: &[&str], route_name: &str) -> VirtualHost {
 }
 
 fn snapshot_with(virtual_hosts: Vec<VirtualHost>) -> XdsSnapshot {
-    let clusters = virtual_hosts.iter().map(|host| Arc::from(&*host.name));
-    let clusters: Vec<Arc<str>> = clusters.collect();
+    let clusters: Vec<Arc<str>> = virtual_hosts
+        .iter()
+        .map(|host| Arc::from(&*host.name))
+        .collect();
     let message = RouteConfiguration {
         name: TABLE.to_owned(),
         virtual_hosts,
@@ -72,8 +74,8 @@ fn exact_hosts_get_own_route_configuration() {
     );
     let per_host = "edge:HTTP:8080:*:one.example.com";
     assert_eq!(names(&snapshot, TypeUrl::Route), [TABLE, COMMON, per_host]);
-    let scopes = snapshot.of_type(TypeUrl::ScopedRoute);
-    let scopes: Vec<_> = scopes
+    let scopes: Vec<_> = snapshot
+        .of_type(TypeUrl::ScopedRoute)
         .map(|resource| {
             let scope = ScopedRouteConfiguration::decode(resource.body.clone()).unwrap();
             assert_eq!(

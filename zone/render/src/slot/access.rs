@@ -143,8 +143,10 @@ fn in_ranges(ranges: &[IpNet]) -> Principal {
 }
 
 fn identity(allowed: &AllowedIdentity) -> Principal {
-    let names = allowed.certificate_names.iter();
-    let names = names.map(|name| permission::uri_principal(MatchPattern::Exact(name.clone())));
+    let names = allowed
+        .certificate_names
+        .iter()
+        .map(|name| permission::uri_principal(MatchPattern::Exact(name.clone())));
     let certificate = (!allowed.certificate_names.is_empty()).then(|| any_of(names));
     join(
         Identifier::AndIds,

@@ -60,8 +60,9 @@ pub(super) const BODY_LIMIT: SlotFilter = composite::filter("body-limit", true, 
 });
 
 fn rate_limit(policies: &HttpPolicies, is_by_identity: bool) -> Option<Any> {
-    let limits = policies.shared_rate_limits.iter();
-    let limits: Vec<_> = limits
+    let limits: Vec<_> = policies
+        .shared_rate_limits
+        .iter()
         .filter(|limit| limit.is_by_identity() == is_by_identity)
         .collect();
     limits.first()?;

@@ -306,8 +306,10 @@ pub(super) fn validation_with_sds(
 /// inline, because none belongs to the mesh. `system_ca` is the path of the trust store on the proxy's
 /// host.
 pub fn upstream_external(tls: &ir::OriginateTls, system_ca: &str) -> TransportSocket {
-    let validation = tls.validation.as_ref();
-    let validation = validation.map(|validation| validation_context(validation, system_ca));
+    let validation = tls
+        .validation
+        .as_ref()
+        .map(|validation| validation_context(validation, system_ca));
     let common = CommonTlsContext {
         tls_params: Some(external_versions(tls.versions)),
         tls_certificates: tls

@@ -83,11 +83,13 @@ impl ZonePlanner {
         let is_connected = |id: &ProxyId| self.snapshots.is_connected(id);
         // Which proxies are affected is known only when the index has changed.
         let index = candidate.index();
-        let current = index.proxies().filter_map(|id| {
-            let state = (index.view(id)?, CountedGateway::of(index, id));
-            Some((id.clone(), state))
-        });
-        let current: BTreeMap<_, _> = current.collect();
+        let current: BTreeMap<_, _> = index
+            .proxies()
+            .filter_map(|id| {
+                let state = (index.view(id)?, CountedGateway::of(index, id));
+                Some((id.clone(), state))
+            })
+            .collect();
         let before = VersionProblems::of_index(index, is_connected);
         let affected = batch
             .map(|batch| candidate.apply(batch))

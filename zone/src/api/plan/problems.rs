@@ -38,8 +38,11 @@ impl VersionProblems {
     }
 
     pub(super) fn add_rendered(&mut self, id: &ProxyId, rendered: &Rendered) {
-        let all = rendered.errors.iter().chain(&rendered.notes);
-        let all = all.chain(&rendered.patch_matches);
+        let all = rendered
+            .errors
+            .iter()
+            .chain(&rendered.notes)
+            .chain(&rendered.patch_matches);
         self.errors.set(id, all.cloned().collect());
     }
 
@@ -69,12 +72,14 @@ impl VersionProblems {
         new.retain(|problem| !old.contains(&(&problem.resource, &problem.reason)));
         new.sort_by_key(|problem| !problem.is_error());
         // Only one proxy of each group was rendered, so no proxy is named.
-        let added = new.into_iter().take(MAX_PROBLEMS);
-        let added = added.map(|problem| ReportedProblem {
-            proxy: String::new(),
-            other_proxies: 0,
-            ..problem.in_zone(zone)
-        });
+        let added = new
+            .into_iter()
+            .take(MAX_PROBLEMS)
+            .map(|problem| ReportedProblem {
+                proxy: String::new(),
+                other_proxies: 0,
+                ..problem.in_zone(zone)
+            });
         added.collect()
     }
 }

@@ -234,8 +234,9 @@ async fn vips_migrate_to_configured_cidr() {
         false,
         end,
     )
-    .await;
-    let error = error.unwrap_err().to_string();
+    .await
+    .unwrap_err()
+    .to_string();
     assert!(error.contains("Dataplane default/a-1"), "{error}");
     zone.shutdown().await;
 }

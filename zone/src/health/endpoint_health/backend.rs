@@ -22,15 +22,18 @@ pub(crate) fn failing_backends<'a>(
         .collect();
     let mut backends: BTreeMap<&Source, (&DegradedService, BTreeSet<&ProxyId>)> = BTreeMap::new();
     for (proxy, gateway) in gateways {
-        let failing = gateway.clusters.iter().filter_map(|(name, cluster)| {
-            let service = *services.get(&(&*gateway.mesh, &*cluster.service))?;
-            let endpoints = gateway.endpoints_of(name);
-            let all_fail = endpoints
-                .iter()
-                .all(|endpoint| service.fails(proxy, endpoint));
-            (all_fail && !endpoints.is_empty()).then_some((&**name, service))
-        });
-        let failing: BTreeMap<&str, &DegradedService> = failing.collect();
+        let failing: BTreeMap<&str, &DegradedService> = gateway
+            .clusters
+            .iter()
+            .filter_map(|(name, cluster)| {
+                let service = *services.get(&(&*gateway.mesh, &*cluster.service))?;
+                let endpoints = gateway.endpoints_of(name);
+                let all_fail = endpoints
+                    .iter()
+                    .all(|endpoint| service.fails(proxy, endpoint));
+                (all_fail && !endpoints.is_empty()).then_some((&**name, service))
+            })
+            .collect();
         if failing.is_empty() {
             continue;
         }

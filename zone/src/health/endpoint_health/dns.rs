@@ -158,21 +158,23 @@ impl DnsTracker {
                 .values()
                 .map(|lookup| (&lookup.hostnames, lookup))
                 .collect();
-            let lookups = added.into_iter().map(|(name, hostnames)| {
-                let resolution = known
-                    .get(&hostnames)
-                    .map_or(Resolution::Unverified, |known| known.resolution);
-                (
-                    Arc::clone(name),
-                    Lookup {
-                        hostnames,
-                        revision,
-                        resolution,
-                        updated_at: Instant::now(),
-                    },
-                )
-            });
-            let lookups: Vec<_> = lookups.collect();
+            let lookups: Vec<_> = added
+                .into_iter()
+                .map(|(name, hostnames)| {
+                    let resolution = known
+                        .get(&hostnames)
+                        .map_or(Resolution::Unverified, |known| known.resolution);
+                    (
+                        Arc::clone(name),
+                        Lookup {
+                            hostnames,
+                            revision,
+                            resolution,
+                            updated_at: Instant::now(),
+                        },
+                    )
+                })
+                .collect();
             proxy.by_cluster.extend(lookups);
             proxy.added.notify_one();
         }

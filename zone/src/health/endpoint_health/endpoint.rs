@@ -141,8 +141,7 @@ impl EndpointHealth {
         let accounted = self.in_flight.saturating_add(counts.sent);
         let connect_failures = completed
             .saturating_add(counts.in_flight)
-            .saturating_sub(accounted);
-        let connect_failures = connect_failures
+            .saturating_sub(accounted)
             .min(counts.failed)
             .max(counts.extra.connect_failures);
         let failed = counts.failed.max(connect_failures);

@@ -87,15 +87,18 @@ impl ProxyEndpoints {
                 *entry = used.max(*entry);
             }
         }
-        let unhealthy = self.endpoints.iter().filter_map(|(key, endpoint)| {
-            let reason = endpoint.current_reason(self.changes, now)?;
-            let successor = latest
-                .get(&(key.service.as_str(), key.address.port()))
-                .filter(|(at, _)| *at > endpoint.last_activity())
-                .map(|(_, address)| *address);
-            Some((key.clone(), (reason, successor)))
-        });
-        let unhealthy: BTreeMap<_, _> = unhealthy.collect();
+        let unhealthy: BTreeMap<_, _> = self
+            .endpoints
+            .iter()
+            .filter_map(|(key, endpoint)| {
+                let reason = endpoint.current_reason(self.changes, now)?;
+                let successor = latest
+                    .get(&(key.service.as_str(), key.address.port()))
+                    .filter(|(at, _)| *at > endpoint.last_activity())
+                    .map(|(_, address)| *address);
+                Some((key.clone(), (reason, successor)))
+            })
+            .collect();
         let changed = unhealthy != self.unhealthy;
         self.unhealthy = unhealthy;
         changed
@@ -258,8 +261,9 @@ impl ReportObserver {
             .map(|cluster| service_of_cluster(&cluster.cluster_name))
             .collect();
         reported.endpoints.retain(|key, endpoint| {
-            let recent = endpoint.last_activity();
-            let recent = recent.is_some_and(|at| now.duration_since(at) < IDLE_TTL);
+            let recent = endpoint
+                .last_activity()
+                .is_some_and(|at| now.duration_since(at) < IDLE_TTL);
             services.contains(&*key.service) && (recent || endpoint.unhealthy_reason().is_some())
         });
         let mut all: BTreeMap<EndpointKey, Counts> = BTreeMap::new();

@@ -71,8 +71,9 @@ async fn certificate_without_address_is_accepted_only_for_configured_name() {
     let file = dir.path().join("ca.crt");
     let ca = Ca::generate("global", Timestamp::now()).unwrap();
     std::fs::write(&file, ca.certificate_pem()).unwrap();
-    let issued = ca.issue("a", ["sync"], Duration::from_secs(3600), Timestamp::now());
-    let issued = issued.unwrap();
+    let issued = ca
+        .issue("a", ["sync"], Duration::from_secs(3600), Timestamp::now())
+        .unwrap();
     let identity =
         TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes());
     let tls = server_config(identity.unwrap(), ClientAuth::None).unwrap();
@@ -142,8 +143,9 @@ async fn unresponsive_address_does_not_block_other_addresses() {
         super::CONNECT_TIMEOUT,
         connector.oneshot(uri.parse().unwrap()),
     )
-    .await;
-    let connected = connected.expect("connect should not time out").unwrap();
+    .await
+    .expect("connect should not time out")
+    .unwrap();
     assert_eq!(connected.into_inner().peer_addr().unwrap(), reachable);
     drop(backlog);
 }

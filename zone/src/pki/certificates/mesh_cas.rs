@@ -53,11 +53,12 @@ impl MeshCaCache {
     pub(super) fn errors(&mut self, view: &View) -> BTreeMap<String, String> {
         let exists = |mesh: &str| view.get(&ResourceKey::of::<Mesh>("", mesh)).is_some();
         self.meshes.retain(|mesh, _| exists(mesh));
-        let failed = self
+        let failed: Vec<String> = self
             .meshes
             .iter()
-            .filter(|(_, entry)| entry.error.is_some());
-        let failed: Vec<String> = failed.map(|(mesh, _)| mesh.clone()).collect();
+            .filter(|(_, entry)| entry.error.is_some())
+            .map(|(mesh, _)| mesh.clone())
+            .collect();
         for mesh in &failed {
             self.refresh(view, mesh);
         }

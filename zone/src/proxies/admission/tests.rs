@@ -453,11 +453,11 @@ async fn second_process_with_same_dataplane_is_rejected() {
     let text = gateway("gw", "edge");
     let start = async |instance: &str, replace: &str| {
         let mut call = call("gw", Some(&token("gw")), Some(&text));
-        let metadata = [("torii.process", instance), ("torii.replace", replace)];
-        let metadata = metadata.into_iter().filter(|(_, text)| !text.is_empty());
-        let metadata =
-            metadata.map(|(key, text)| (key.to_owned(), Kind::StringValue(text.to_owned())));
-        let metadata = metadata.map(|(key, kind)| (key, Value { kind: Some(kind) }));
+        let metadata = [("torii.process", instance), ("torii.replace", replace)]
+            .into_iter()
+            .filter(|(_, text)| !text.is_empty())
+            .map(|(key, text)| (key.to_owned(), Kind::StringValue(text.to_owned())))
+            .map(|(key, kind)| (key, Value { kind: Some(kind) }));
         let metadata = Kind::StructValue(Struct {
             fields: metadata.collect(),
         });

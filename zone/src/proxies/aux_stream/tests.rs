@@ -263,8 +263,8 @@ async fn all_streams_end_when_access_is_revoked() {
 
         zone.commit(vec![revocation.change()], None).await;
         for (name, end) in all {
-            let ended = tokio::time::timeout(Duration::from_secs(30), end).await;
-            let ended = ended
+            let ended = tokio::time::timeout(Duration::from_secs(30), end)
+                .await
                 .unwrap_or_else(|_| panic!("{name} stream is still open after {revocation:?}"));
             assert_eq!(ended.code(), Code::Unauthenticated, "{name}: {ended}");
         }

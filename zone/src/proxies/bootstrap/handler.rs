@@ -83,11 +83,13 @@ async fn handle(
     let mut caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
     if let Some(exchange) = &bootstrap.token_exchange {
         // Envoy's bootstrap gets the token in the body, with which it can also connect to Kuma.
-        let exchanged = exchange.exchange(&caller.token).await;
-        let exchanged = exchanged.inspect_err(|error| {
-            let remote = peer.map(|peer| peer.remote);
-            rejections.record("service_account", remote, &error.to_string());
-        })?;
+        let exchanged = exchange
+            .exchange(&caller.token)
+            .await
+            .inspect_err(|error| {
+                let remote = peer.map(|peer| peer.remote);
+                rejections.record("service_account", remote, &error.to_string());
+            })?;
         caller.token = exchanged.unwrap_or(caller.token);
     }
     let token = bootstrap.authenticate(&caller).inspect_err(|rejection| {
@@ -377,8 +379,9 @@ impl From<Dataplane> for ProxyProperties {
     fn from(dataplane: Dataplane) -> Self {
         let networking = dataplane.networking.unwrap_or_default();
         let gateway = networking.gateway.as_ref();
-        let tags = gateway.map(|gateway| &gateway.tags);
-        let tags = tags.or_else(|| networking.inbound.first().map(|inbound| &inbound.tags));
+        let tags = gateway
+            .map(|gateway| &gateway.tags)
+            .or_else(|| networking.inbound.first().map(|inbound| &inbound.tags));
         let service = tags.and_then(|tags| tags.get(tags::SERVICE)).cloned();
         let has_service_probe = networking
             .inbound

@@ -104,9 +104,10 @@ fn ports(member: &ServiceMember, service: &str) -> Vec<MeshServicePort> {
     let inbounds = inbounds.filter(|inbound| seen.insert(inbound.port));
     let ports = inbounds.map(|inbound| {
         let name = Some(inbound.name.clone()).filter(|name| !name.is_empty());
-        let protocol = Some(&inbound.protocol).filter(|protocol| !protocol.is_empty());
-        let protocol = protocol.or_else(|| inbound.tags.get(PROTOCOL));
-        let protocol = protocol.filter(|protocol| Protocol::parse(protocol).is_some());
+        let protocol = Some(&inbound.protocol)
+            .filter(|protocol| !protocol.is_empty())
+            .or_else(|| inbound.tags.get(PROTOCOL))
+            .filter(|protocol| Protocol::parse(protocol).is_some());
         MeshServicePort {
             name: Some(name.unwrap_or_else(|| inbound.port.to_string())),
             port: inbound.port,

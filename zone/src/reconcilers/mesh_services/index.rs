@@ -25,8 +25,11 @@ enum Term {
 
 impl Term {
     fn of_member(member: &ServiceMember) -> impl Iterator<Item = Self> {
-        let tags = member.inbounds.iter().flat_map(|inbound| &inbound.tags);
-        let tags = tags.map(|(key, value)| Self::Tag(key.clone(), value.clone()));
+        let tags = member
+            .inbounds
+            .iter()
+            .flat_map(|inbound| &inbound.tags)
+            .map(|(key, value)| Self::Tag(key.clone(), value.clone()));
         let labels = member
             .labels
             .iter()
@@ -168,8 +171,10 @@ impl ServiceSources {
         let [before, after] = [before, after].map(|service| {
             // The engine reports a spec that cannot be decoded.
             let spec = service.and_then(|service| KubernetesService::decode(&service.spec).ok());
-            let templates = spec.into_iter().flat_map(|spec| spec.mesh_services);
-            let templates = templates.filter(|template| template.mesh == self.mesh);
+            let templates = spec
+                .into_iter()
+                .flat_map(|spec| spec.mesh_services)
+                .filter(|template| template.mesh == self.mesh);
             templates
                 .map(|template| (Arc::from(template.resource_name()), template))
                 .collect::<BTreeMap<Arc<str>, _>>()
@@ -221,10 +226,12 @@ impl ServiceSources {
     /// Returns [`ProxyConnection::Lost`] if a watched service has ready proxies, and all are lost.
     pub(super) fn connection(&self, service: &str, spec: &MeshServiceSpec) -> ProxyConnection {
         let has_ready = |connection| {
-            let members = self.watched.get(service).into_iter();
-            let members = members.flat_map(|term| self.with_term(term));
-            let members =
-                members.filter(|member| ProxyConnection::of(&member.labels) == connection);
+            let members = self
+                .watched
+                .get(service)
+                .into_iter()
+                .flat_map(|term| self.with_term(term))
+                .filter(|member| ProxyConnection::of(&member.labels) == connection);
             MeshServiceObservation::new(spec, members).healthy > 0
         };
         if has_ready(ProxyConnection::Lost) && !has_ready(ProxyConnection::Connected) {

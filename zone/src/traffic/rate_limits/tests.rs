@@ -36,8 +36,12 @@ impl Fixture {
                 (limit, (*client as u128).to_le_bytes())
             })
             .collect();
-        let statuses = self.table.of(&gateway(name), now).check(&limits, now);
-        let statuses = statuses.into_iter().flatten();
+        let statuses = self
+            .table
+            .of(&gateway(name), now)
+            .check(&limits, now)
+            .into_iter()
+            .flatten();
         statuses
             .map(|status| {
                 (

@@ -176,11 +176,14 @@ impl ProbeClusters {
                 continue;
             };
             self.0.entry(name.clone()).or_insert_with(|| {
-                let inputs = rule.clusters.iter().map(|backend| {
-                    let cluster = clusters.clusters.get(backend).cloned();
-                    (cluster, clusters.endpoints.get(backend).cloned())
-                });
-                let inputs: ProbeInputs = inputs.collect();
+                let inputs: ProbeInputs = rule
+                    .clusters
+                    .iter()
+                    .map(|backend| {
+                        let cluster = clusters.clusters.get(backend).cloned();
+                        (cluster, clusters.endpoints.get(backend).cloned())
+                    })
+                    .collect();
                 let check = Check::of(rule, faults, clusters);
                 let current = (inputs, check);
                 if previous.remove(name).as_ref() != Some(&current) {

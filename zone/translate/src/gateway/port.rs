@@ -242,8 +242,9 @@ impl Translator {
         let mut names = Vec::new();
         let mut errors = Vec::new();
         let mut hosts = Vec::new();
-        let previous = gateway.last_known_good_listener(&listener.spec);
-        let previous = previous.map_or(&[][..], certificate::sources);
+        let previous = gateway
+            .last_known_good_listener(&listener.spec)
+            .map_or(&[][..], certificate::sources);
         for (n, source) in certificate::sources(&listener.spec).iter().enumerate() {
             let (found, error) = self.certificates.resolve(
                 view,

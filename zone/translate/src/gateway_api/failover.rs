@@ -1,7 +1,6 @@
 //! Translates the failover of Services to other zones, and the port on which other zones fail over to
 //! this one (decision 047).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::{
@@ -166,9 +165,10 @@ pub(super) fn add_zones(
     if is_terminating(service) {
         endpoints.endpoints.clear();
     }
-    let priorities = zones.ready.iter();
-    let priorities =
-        priorities.map(|remote| (remote.zone.to_string(), remote.priority.min(MAX_PRIORITY)));
+    let priorities = zones
+        .ready
+        .iter()
+        .map(|remote| (remote.zone.to_string(), remote.priority.min(MAX_PRIORITY)));
     endpoints.endpoints.extend(remote);
     endpoints.endpoints.sort_unstable();
     endpoints.no_endpoints = None;

@@ -191,8 +191,10 @@ impl TranslatedPorts {
         groups: &ListenerGroups,
         report: &mut Diagnostics,
     ) -> Vec<ir::Chain> {
-        let hostnames = listeners.iter().map(|(_, listener)| &*listener.hostname);
-        let hostnames = hostnames.collect();
+        let hostnames = listeners
+            .iter()
+            .map(|(_, listener)| &*listener.hostname)
+            .collect();
         let mut chains = Vec::new();
         for (index, listener) in listeners {
             let hostname = &*listener.hostname;

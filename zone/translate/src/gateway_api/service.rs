@@ -28,8 +28,10 @@ pub(super) fn cluster(
     report: &mut Diagnostics,
 ) -> Option<ir::Cluster> {
     let upstreams = &input.view.upstreams;
-    let tls = service.tls.as_ref();
-    let tls = tls.map(|tls| Arc::new(translate_tls(input, tls)));
+    let tls = service
+        .tls
+        .as_ref()
+        .map(|tls| Arc::new(translate_tls(input, tls)));
     let external = service.external_address.as_ref().filter(|(host, port)| {
         let Some(why) = upstreams
             .local_addresses

@@ -228,13 +228,14 @@ pub(crate) fn resolve<'a>(
 pub(crate) fn merge(backends: impl Iterator<Item = (Source, Target, u32)>) -> Vec<ir::Backend> {
     let mut merged: BTreeMap<String, ir::Backend> = BTreeMap::new();
     for (source, target, weight) in backends {
-        let backend = merged.entry(target.cluster().to_owned());
-        let backend = backend.or_insert(ir::Backend {
-            source,
-            target,
-            weight: 0,
-            edits: None,
-        });
+        let backend = merged
+            .entry(target.cluster().to_owned())
+            .or_insert(ir::Backend {
+                source,
+                target,
+                weight: 0,
+                edits: None,
+            });
         backend.weight = backend.weight.saturating_add(weight);
     }
     let mut backends = Vec::with_capacity(merged.len());

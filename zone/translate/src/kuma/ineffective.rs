@@ -131,8 +131,8 @@ pub(crate) fn report_listener_policies(
     let listeners = view
         .listeners
         .iter()
-        .map(|listener| (&*listener.spec, &listener.tags, &listener.policies));
-    let listeners = listeners.chain(of_api);
+        .map(|listener| (&*listener.spec, &listener.tags, &listener.policies))
+        .chain(of_api);
     let logs: Vec<_> = listeners
         .clone()
         .flat_map(|(.., policies)| policies.of_kind::<TrafficLog>())

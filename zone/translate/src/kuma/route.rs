@@ -183,12 +183,13 @@ pub(crate) fn traffic_policy(
     let valid = backends
         .iter()
         .filter(|(destination, _)| name::service(destination).is_some());
-    let targets = valid.map(|(destination, _)| PolicyTarget {
-        destination,
-        protocol: destination_info(context.upstreams, destination).protocol,
-        service: context.upstreams.destination(destination),
-    });
-    let targets: Vec<_> = targets.collect();
+    let targets: Vec<_> = valid
+        .map(|(destination, _)| PolicyTarget {
+            destination,
+            protocol: destination_info(context.upstreams, destination).protocol,
+            service: context.upstreams.destination(destination),
+        })
+        .collect();
     let zone_failover = context.upstreams.prefers_local_zone();
     policies::route(
         &context.listener.policies,

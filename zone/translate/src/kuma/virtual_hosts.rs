@@ -95,8 +95,10 @@ pub(crate) fn hosts<'a>(
     }
     if let Some((_, listener)) = listeners.first() {
         let catch_all = (group.hostname != ANY).then_some(ANY);
-        let narrower = served.iter().copied();
-        let narrower = narrower.filter(|other| hostname::covers(&group.hostname, other));
+        let narrower = served
+            .iter()
+            .copied()
+            .filter(|other| hostname::covers(&group.hostname, other));
         for hostname in narrower.filter(|other| *other != ANY).chain(catch_all) {
             drafts.entry(hostname).or_insert_with(|| Draft {
                 listener,
@@ -127,11 +129,11 @@ pub(crate) fn hosts<'a>(
 
 /// Attaches the routes of the `*` listener that name a wildcard to the hosts below it.
 fn attach_wildcard_routes<'a>(index: &'a RoutesByHostname, drafts: &mut BTreeMap<&str, Draft<'a>>) {
-    let by_suffix = index
+    let by_suffix: BTreeMap<&str, &Routes> = index
         .valid
         .iter()
-        .filter_map(|(name, routes)| Some((name.strip_prefix('*')?, routes)));
-    let by_suffix: BTreeMap<&str, &Routes> = by_suffix.collect();
+        .filter_map(|(name, routes)| Some((name.strip_prefix('*')?, routes)))
+        .collect();
     for (hostname, draft) in drafts {
         let suffixes = hostname.match_indices('.').map(|(dot, _)| &hostname[dot..]);
         draft

@@ -25,14 +25,17 @@ pub(crate) fn report_route(
     route: &TargetRefPolicy,
     report: &mut Diagnostics,
 ) {
-    let selected = view.listeners.iter().filter_map(|listener| {
-        let found = selecting(listener).into_iter().find_map(|policies| {
-            let index = policies.binary_search_by(|other| other.cmp_precedence(route));
-            Some(&policies[index.ok()?]).filter(|other| other.key == route.key)
-        });
-        Some((found?, listener))
-    });
-    let selected: Vec<_> = selected.collect();
+    let selected: Vec<_> = view
+        .listeners
+        .iter()
+        .filter_map(|listener| {
+            let found = selecting(listener).into_iter().find_map(|policies| {
+                let index = policies.binary_search_by(|other| other.cmp_precedence(route));
+                Some(&policies[index.ok()?]).filter(|other| other.key == route.key)
+            });
+            Some((found?, listener))
+        })
+        .collect();
     let Some(&(route, _)) = selected.first().filter(|(route, _)| !route.to.is_empty()) else {
         return;
     };
@@ -41,8 +44,10 @@ pub(crate) fn report_route(
         resource: &route.key,
     };
     let is_http_route = route.spec::<MeshHTTPRoute>().is_some();
-    let listeners = selected.iter().map(|(_, listener)| listener);
-    let listeners = listeners.filter(|listener| is_http(listener) == is_http_route);
+    let listeners = selected
+        .iter()
+        .map(|(_, listener)| listener)
+        .filter(|listener| is_http(listener) == is_http_route);
     let served: Vec<_> = listeners
         .filter_map(|listener| hostname::normalize(&listener.spec.hostname))
         .collect();

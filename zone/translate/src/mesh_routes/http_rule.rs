@@ -125,11 +125,12 @@ impl MergedRule {
                 .filter_map(|origin| Some((origin, origin.spec()?)))
         };
         let filters = confs().find(|(_, rule)| rule.default.filters.is_some());
-        let backends = confs().find(|(_, rule)| rule.default.backend_refs.is_some());
-        let backends = backends.map(|(origin, rule)| {
-            let position = |n| BackendPosition::RuleHttp(origin.item, origin.rule, n);
-            RouteBackend::resolve_all(rule.backend_refs(), &origin.policy, position, upstreams)
-        });
+        let backends = confs()
+            .find(|(_, rule)| rule.default.backend_refs.is_some())
+            .map(|(origin, rule)| {
+                let position = |n| BackendPosition::RuleHttp(origin.item, origin.rule, n);
+                RouteBackend::resolve_all(rule.backend_refs(), &origin.policy, position, upstreams)
+            });
         let mut routes: Vec<_> = origins.iter().map(|origin| origin.policy.clone()).collect();
         routes.dedup_by(|next, kept| Arc::ptr_eq(next, kept));
         Some(Self {

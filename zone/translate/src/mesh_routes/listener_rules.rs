@@ -44,9 +44,11 @@ impl ListenerRules {
         upstreams: &UpstreamView,
     ) {
         for (index, item) in gateway_items(policy) {
-            let hostnames = hostnames(item).into_iter().flatten();
-            let hostnames: BTreeSet<_> =
-                hostnames.filter(|name| overlaps(name, listener)).collect();
+            let hostnames: BTreeSet<_> = hostnames(item)
+                .into_iter()
+                .flatten()
+                .filter(|name| overlaps(name, listener))
+                .collect();
             if hostnames.is_empty() {
                 continue;
             }
@@ -120,8 +122,9 @@ impl ListenerRules {
     /// Returns the rules of all hostnames that cover `domain`, sorted by key. Of rules with equal
     /// matches, only that of the most specific hostname is included.
     pub(crate) fn for_domain(&self, domain: &str) -> Vec<&Arc<HostRule>> {
-        let groups = covering(domain).filter_map(|hostname| self.by_hostname.get(&*hostname));
-        let groups: Vec<_> = groups.collect();
+        let groups: Vec<_> = covering(domain)
+            .filter_map(|hostname| self.by_hostname.get(&*hostname))
+            .collect();
         let mut rules: Vec<_> = groups.iter().flat_map(|rules| rules.values()).collect();
         if groups.len() > 1 {
             rules.sort_by(|left, right| left.key.cmp(&right.key));

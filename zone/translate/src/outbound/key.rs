@@ -61,8 +61,11 @@ impl OutboundKey {
             .hostnames
             .iter()
             .filter_map(|name| client.hostnames.get_key_value(name));
-        let addresses = changes.addresses.iter().copied();
-        let addresses = addresses.filter(|address| client.addresses.contains_key(address));
+        let addresses = changes
+            .addresses
+            .iter()
+            .copied()
+            .filter(|address| client.addresses.contains_key(address));
         names
             .flat_map(|(name, vip)| Self::of_vip(name, vip))
             .chain(addresses.map(Self::Address))

@@ -50,8 +50,10 @@ impl<'a> OutboundRoutes<'a, '_> {
         if http_routes.is_empty() && tcp_routes.is_empty() {
             return OutboundTarget::resolve(traffic_route, outbound, report);
         }
-        let protocol = outbound.pod.map(|pod| pod.protocol);
-        let protocol = protocol.or_else(|| self.protocol(outbound.tags));
+        let protocol = outbound
+            .pod
+            .map(|pod| pod.protocol)
+            .or_else(|| self.protocol(outbound.tags));
         let is_http = protocol.map(Protocol::is_http);
         let destination = self.upstreams.destination(outbound.tags);
         let mut http = matched.to_layers(MeshHTTPRoute::DESCRIPTOR.name, destination, &[]);
@@ -145,8 +147,11 @@ impl<'a> OutboundRoutes<'a, '_> {
                 }
             }
             // Validation allows the backend's hostname only on gateways.
-            let host = merged.filters.host.clone();
-            let host = host.filter(|host| *host != HostRewrite::Backend);
+            let host = merged
+                .filters
+                .host
+                .clone()
+                .filter(|host| *host != HostRewrite::Backend);
             rules.extend(route_rule::translate(&merged).map(|(rank, route)| {
                 let rule = TargetRule {
                     route,
@@ -198,8 +203,8 @@ impl<'a> OutboundRoutes<'a, '_> {
     fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget {
         let listener = self.outbound.listener_name();
         let item = layer.item.index;
-        let backends = tcp_route::backends(layer.policy, item, self.upstreams, &listener, report);
-        let backends = backends.unwrap_or_default();
+        let backends = tcp_route::backends(layer.policy, item, self.upstreams, &listener, report)
+            .unwrap_or_default();
         let mut destinations = Vec::new();
         for backend in backends.iter().filter(|backend| backend.weight > 0) {
             match &backend.destination {

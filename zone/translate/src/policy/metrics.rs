@@ -37,21 +37,22 @@ pub fn listeners(
         let source = list.resource.field(format!("{}[{index}]", list.field));
         let include_unused = merged.conf.sidecar.include_unused;
         let prometheus = backend.prometheus.as_ref().ok_or("prometheus is missing");
-        let new = prometheus.and_then(|backend| listener(proxy, &source, backend, include_unused));
-        let new = new.and_then(|new| {
-            let is_taken = inbound_ports.contains(&new.port)
-                || proxy
-                    .local_addresses
-                    .is_own_listener(proxy.address, new.port)
-                || listeners.iter().any(|other| other.port == new.port);
-            if is_taken {
-                Err("the proxy already listens on this port: choose another one")
-            } else if listeners.iter().any(|other| other.name == new.name) {
-                Err("another backend has the same clientId: give each one its own")
-            } else {
-                Ok(new)
-            }
-        });
+        let new = prometheus
+            .and_then(|backend| listener(proxy, &source, backend, include_unused))
+            .and_then(|new| {
+                let is_taken = inbound_ports.contains(&new.port)
+                    || proxy
+                        .local_addresses
+                        .is_own_listener(proxy.address, new.port)
+                    || listeners.iter().any(|other| other.port == new.port);
+                if is_taken {
+                    Err("the proxy already listens on this port: choose another one")
+                } else if listeners.iter().any(|other| other.name == new.name) {
+                    Err("another backend has the same clientId: give each one its own")
+                } else {
+                    Ok(new)
+                }
+            });
         match new {
             Ok(new) => listeners.push(new),
             Err(reason) => report_error(&source, format!("is not served: {reason}"), report),

@@ -69,14 +69,17 @@ impl OutboundTraffic {
             xds_name: &outbound.listener_name(),
         };
         let requests = Arc::new(route::translate(&context, report));
-        let rules = target.rules.iter().map(|rule| match &rule.routes[..] {
-            [] => requests.clone(),
-            routes => Arc::new(route::translate(
-                &PolicyContext { routes, ..context },
-                report,
-            )),
-        });
-        let rules = rules.collect();
+        let rules = target
+            .rules
+            .iter()
+            .map(|rule| match &rule.routes[..] {
+                [] => requests.clone(),
+                routes => Arc::new(route::translate(
+                    &PolicyContext { routes, ..context },
+                    report,
+                )),
+            })
+            .collect();
         let timeouts = timeout::for_outbound(&context, report);
         Self {
             requests,

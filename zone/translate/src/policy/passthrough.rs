@@ -16,8 +16,10 @@ const LISTENER: &str = "outbound:passthrough:ipv4";
 pub fn translate(view: &SidecarView, report: &mut Diagnostics) -> Passthrough {
     let policies = view.matched.of_kind::<MeshPassthrough>();
     let effect = "the selected proxies reach nothing outside the mesh";
-    let problems = policies.iter().filter_map(|policy| check(policy, effect));
-    let problems: Vec<_> = problems.collect();
+    let problems: Vec<_> = policies
+        .iter()
+        .filter_map(|policy| check(policy, effect))
+        .collect();
     for problem in &problems {
         problem.report(LISTENER, report);
     }

@@ -243,8 +243,11 @@ impl<'a> Authorizer<'a> {
         tags: &Tags,
         ignore_default: bool,
     ) -> Option<&'a Policy<TrafficPermission>> {
-        let all = self.permissions.iter().copied();
-        let all = all.filter(|policy| !(ignore_default && defaults::is_default_permission(policy)));
+        let all = self
+            .permissions
+            .iter()
+            .copied()
+            .filter(|policy| !(ignore_default && defaults::is_default_permission(policy)));
         policy::for_inbound(all, tags)
     }
 }
@@ -318,10 +321,10 @@ fn access_rules(
     policies: &[Arc<TargetRefPolicy>],
     problems: &mut Vec<UnenforcedRule>,
 ) -> AccessRules {
-    let invalid = policies
+    let invalid: Vec<_> = policies
         .iter()
-        .filter_map(|policy| check(policy, DENIES_ALL));
-    let invalid: Vec<_> = invalid.collect();
+        .filter_map(|policy| check(policy, DENIES_ALL))
+        .collect();
     if let Some(source) = invalid.first().map(|problem| problem.source.clone()) {
         problems.extend(invalid);
         return AccessRules::deny_all(source);

@@ -100,8 +100,10 @@ pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
         let per_listener = listeners.map(|listener| api.policies_of([listener]));
         per_listener.filter(|policies| !Arc::ptr_eq(policies, &api.policies))
     });
-    let merged = all.cloned().chain(single);
-    let merged = merged.flat_map(|policies| mesh::candidates(&policies.matched));
+    let merged = all
+        .cloned()
+        .chain(single)
+        .flat_map(|policies| mesh::candidates(&policies.matched));
     let mut names = BTreeSet::new();
     policies
         .filter_map(|policy| legacy::translate(policy).ok()?)

@@ -294,23 +294,26 @@ impl CachedTable {
     /// Returns the table, which stays the same `Arc` while no host changes.
     pub(super) fn ir(&mut self, tags_header: &Arc<str>) -> Arc<ir::RouteTable> {
         let nodes = &mut self.nodes;
-        let table = nodes.table.take().filter(|table| {
-            table.tags_header == *tags_header && table.exact_hosts.is_some() == nodes.is_split
-        });
-        let table = table.unwrap_or_else(|| {
-            let exact = (!nodes.is_split).then(|| nodes.exact.values().rev());
-            let wildcards = nodes.wildcards.values().rev();
-            Arc::new(ir::RouteTable {
-                tags_header: tags_header.clone(),
-                hosts: exact
-                    .into_iter()
-                    .flatten()
-                    .chain(wildcards)
-                    .cloned()
-                    .collect(),
-                exact_hosts: nodes.is_split.then(|| nodes.exact.clone()),
+        let table = nodes
+            .table
+            .take()
+            .filter(|table| {
+                table.tags_header == *tags_header && table.exact_hosts.is_some() == nodes.is_split
             })
-        });
+            .unwrap_or_else(|| {
+                let exact = (!nodes.is_split).then(|| nodes.exact.values().rev());
+                let wildcards = nodes.wildcards.values().rev();
+                Arc::new(ir::RouteTable {
+                    tags_header: tags_header.clone(),
+                    hosts: exact
+                        .into_iter()
+                        .flatten()
+                        .chain(wildcards)
+                        .cloned()
+                        .collect(),
+                    exact_hosts: nodes.is_split.then(|| nodes.exact.clone()),
+                })
+            });
         nodes.table.insert(table).clone()
     }
 

@@ -78,8 +78,10 @@ impl<'a> ServiceInfo<'a> {
         if let Some(backend) = self.backend {
             return vec![Some(backend.port.protocol)];
         }
-        let local = self.service.filter(|service| service.inbound_count > 0);
-        let local = local.map(|service| service.protocol);
+        let local = self
+            .service
+            .filter(|service| service.inbound_count > 0)
+            .map(|service| service.protocol);
         let remote = self.remote.map(RemoteService::protocol);
         let external = self
             .matching_externals(destination)

@@ -134,11 +134,10 @@ fn endpoint(
             view.mesh.name
         )),
     };
-    let tls = service
+    let mut tls = service
         .tls
         .as_ref()
-        .map(|tls| originate_tls(host, tls, &secret));
-    let mut tls = tls
+        .map(|tls| originate_tls(host, tls, &secret))
         .transpose()
         .map_err(|(field, reason)| (format!("{tls_path}.{field}"), reason))?;
     if let Some(tls) = tls.as_mut()
@@ -176,11 +175,14 @@ fn add_listed_settings(listed: &ListedEndpoint, tls: &mut ir::OriginateTls) {
     let validation = tls.validation.as_mut();
     if let Some(validation) = validation.filter(|validation| validation.subject_name.is_some()) {
         // Envoy rejects an empty prefix.
-        let names = listed.alt_names.iter().filter(|san| !san.value.is_empty());
-        let names = names.map(|san| match san.r#type {
-            ExternalSanType::Exact => ir::SanMatch::Exact(san.value.clone()),
-            ExternalSanType::Prefix => ir::SanMatch::Prefix(san.value.clone()),
-        });
+        let names = listed
+            .alt_names
+            .iter()
+            .filter(|san| !san.value.is_empty())
+            .map(|san| match san.r#type {
+                ExternalSanType::Exact => ir::SanMatch::Exact(san.value.clone()),
+                ExternalSanType::Prefix => ir::SanMatch::Prefix(san.value.clone()),
+            });
         validation.alt_names = names.collect();
     }
 }

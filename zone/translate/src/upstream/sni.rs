@@ -135,8 +135,9 @@ mod tests {
     #[test]
     fn backend_server_names_match_kuma_spec() {
         let named = |kind, name: &str, number, namespace: Option<&str>| {
-            let labels = namespace.map(|namespace| format!("k8s.kuma.io/namespace: {namespace}"));
-            let labels = labels.unwrap_or_default();
+            let labels = namespace
+                .map(|namespace| format!("k8s.kuma.io/namespace: {namespace}"))
+                .unwrap_or_default();
             let text = format!("{{type: {kind}, name: {name}, labels: {{{labels}}}, spec: {{}}}}");
             CatalogPort::new(&resource(&text), kind, number, "http", Protocol::Tcp)
         };

@@ -46,12 +46,13 @@ impl<'a> ServerNames<'a> {
         destination.insert(SERVICE.to_owned(), service.to_owned());
         let service_cluster = name::cluster(service, &destination, &Tags::new());
         let cluster = name::in_zone_proxy(mesh, &service_cluster, backend.is_some());
-        let name = backend.map_or_else(
-            || sni(service, tags, mesh),
-            |backend| Ok(backend_sni(mesh, &backend.port)),
-        );
-        let name = name.map_err(|reason| format!("{cluster}: {reason}"));
-        let name = name.and_then(|name| self.claim(&name, &cluster));
+        let name = backend
+            .map_or_else(
+                || sni(service, tags, mesh),
+                |backend| Ok(backend_sni(mesh, &backend.port)),
+            )
+            .map_err(|reason| format!("{cluster}: {reason}"))
+            .and_then(|name| self.claim(&name, &cluster));
         match name {
             Ok(name) => Some((name, cluster)),
             Err(reason) => {

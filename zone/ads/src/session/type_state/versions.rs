@@ -53,8 +53,10 @@ impl TypeState {
             .into_iter()
             .filter(move |(name, entry)| differs(name, &entry.version))
             .map(|(_, entry)| entry.resource.as_ref());
-        let unacked = self.in_flight.iter().flat_map(|response| &response.upserts);
-        let unacked = unacked
+        let unacked = self
+            .in_flight
+            .iter()
+            .flat_map(|response| &response.upserts)
             .map(Some)
             .chain(self.uncertain.values().flatten().map(Option::as_ref));
         acked.chain(unacked.filter(move |resource| {

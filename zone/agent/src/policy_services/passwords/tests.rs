@@ -56,23 +56,27 @@ async fn flood_fills_its_own_queue_and_takes_turns_with_others() {
     let calm = [("ann", &*other)];
     for (level, length) in QUEUE_LENGTHS.into_iter().enumerate() {
         let checker = PasswordChecker::new(1).unwrap();
-        let flood = (0..100).map(|number: u8| {
-            let text = number.to_string();
-            let guess = match level {
-                0 => attempt("a", "root", &text),
-                1 => attempt("a", &text, "guess"),
-                _ => attempt(&text, "ann", "guess"),
-            };
-            checker.begin(&flooded, guess)
-        });
-        let flood: Vec<_> = flood.collect();
+        let flood: Vec<_> = (0..100)
+            .map(|number: u8| {
+                let text = number.to_string();
+                let guess = match level {
+                    0 => attempt("a", "root", &text),
+                    1 => attempt("a", &text, "guess"),
+                    _ => attempt(&text, "ann", "guess"),
+                };
+                checker.begin(&flooded, guess)
+            })
+            .collect();
         let refused = |guess: &Result<_, _>| matches!(guess, Err(Verdict::Overloaded));
         assert!(flood[length..].iter().all(refused));
         let (users, client) = [(&flooded, "a"), (&flooded, "b"), (&calm, "a")][level];
         let verdict = checker.check(users, attempt(client, "ann", "right")).await;
         assert_eq!(verdict, Verdict::Valid);
-        let waiting = flood.iter().flatten();
-        let waiting = waiting.filter(|guess| guess.borrow().is_none()).count();
+        let waiting = flood
+            .iter()
+            .flatten()
+            .filter(|guess| guess.borrow().is_none())
+            .count();
         assert!(waiting >= length - 2, "{waiting} of {length} still wait");
     }
 }

@@ -42,8 +42,12 @@ impl AcceptedConfig {
         });
         for (type_url, state) in &mut self.types {
             let key = |name: &str| (type_url.clone(), name.to_owned());
-            let offered = state.offered.iter().flat_map(|(_, resources)| resources);
-            let offered: BTreeSet<_> = offered.map(|resource| &resource.name).collect();
+            let offered: BTreeSet<_> = state
+                .offered
+                .iter()
+                .flat_map(|(_, resources)| resources)
+                .map(|resource| &resource.name)
+                .collect();
             let mut carried = BTreeSet::new();
             for (name, saved) in &state.saved {
                 let is_needed = state.subscribed.contains(name)

@@ -23,8 +23,11 @@ impl AcceptedConfig {
             .is_none_or(|state| !state.is_requested_on_stream);
         self.record_request(request);
         let state = self.types.get(type_url)?;
-        let usable = state.saved.values().filter(|saved| !saved.is_superseded);
-        let usable = usable.map(|saved| Resource::clone(&saved.resource));
+        let usable = state
+            .saved
+            .values()
+            .filter(|saved| !saved.is_superseded)
+            .map(|saved| Resource::clone(&saved.resource));
         let mut response = DeltaDiscoveryResponse::default();
         if self.is_revoked {
             return None;

@@ -108,8 +108,8 @@ impl GatewayGroup {
         let api = self
             .api_gateway
             .iter()
-            .flat_map(|gateway| gateway.listeners.one_per_port());
-        let api = api.map(|listener| listener.port);
+            .flat_map(|gateway| gateway.listeners.one_per_port())
+            .map(|listener| listener.port);
         let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).chain(api).collect();
         let mesh = &*tables.mesh;
         let hosts = self.backend_hosts.resolved(&context.hosts).into_iter();
@@ -118,8 +118,9 @@ impl GatewayGroup {
             .keys()
             .flat_map(|service| {
                 let remote_service = context.remote_service(mesh, service).into_iter();
-                let remotes = remote_service.flat_map(|remote_service| &remote_service.remotes);
-                let remotes = remotes.map(|remote| (&*remote.address, remote.port));
+                let remotes = remote_service
+                    .flat_map(|remote_service| &remote_service.remotes)
+                    .map(|remote| (&*remote.address, remote.port));
                 tables.externals.addresses(service).chain(remotes)
             })
             .chain(hosts.map(|(host, port)| (host.as_str(), *port)))

@@ -58,8 +58,10 @@ impl AllocatedHostnames {
 
     fn hostnames_of(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
         let first = (Arc::from(service), Arc::from(""));
-        let names = self.by_service.range(first..);
-        let names = names.take_while(move |(other, _)| **other == *service);
+        let names = self
+            .by_service
+            .range(first..)
+            .take_while(move |(other, _)| **other == *service);
         names.map(|(_, name)| name)
     }
 

@@ -90,8 +90,10 @@ impl HostnameVariants {
                 continue;
             };
             let first = (key.clone(), Arc::from(""));
-            let variants = self.0.range(first..);
-            let variants = variants.take_while(|(other_key, _)| *other_key == key);
+            let variants = self
+                .0
+                .range(first..)
+                .take_while(|(other_key, _)| *other_key == key);
             for host in variants.map(|(_, host)| host).chain([host, &key]) {
                 group.add(host);
             }

@@ -97,12 +97,16 @@ fn change_for(event: &Event) -> Change {
             (VipLeases::key(address), resource)
         }
         Event::RemoteServices(services) => {
-            let services = services.iter().map(|(mesh, service)| {
-                let mesh = MESHES[*mesh];
-                let service = SERVICES[*service];
-                format!("{{mesh: {mesh}, instances: 1, tags: {{kuma.io/service: {service:?}}}}}")
-            });
-            let services: Vec<_> = services.collect();
+            let services: Vec<_> = services
+                .iter()
+                .map(|(mesh, service)| {
+                    let mesh = MESHES[*mesh];
+                    let service = SERVICES[*service];
+                    format!(
+                        "{{mesh: {mesh}, instances: 1, tags: {{kuma.io/service: {service:?}}}}}"
+                    )
+                })
+                .collect();
             let document = format!(
                 "{{type: ZoneIngress, name: west, zone: west, networking: {{address: 10.0.0.1, port: 1, advertisedAddress: 10.0.0.1, \
                  advertisedPort: 1}}, availableServices: [{}]}}",

@@ -111,10 +111,13 @@ impl MeshIndex {
         let points = policy.attachment_points();
         let tag_sets = proxy.tag_sets();
         let (field, selectors) = policy.selector_fields().pop().unwrap_or_default();
-        let existing = selectors.iter().enumerate().filter(|(i, _)| {
-            unmatched::find(unmatched, policy.key(), &format!("{field}[{i}].match")).is_none()
-        });
-        let mut existing = existing.map(|(_, selector)| &selector.r#match);
+        let mut existing = selectors
+            .iter()
+            .enumerate()
+            .filter(|(i, _)| {
+                unmatched::find(unmatched, policy.key(), &format!("{field}[{i}].match")).is_none()
+            })
+            .map(|(_, selector)| &selector.r#match);
         if policy.downcast::<VirtualOutbound>().is_some() {
             return proxy.uses_vips() && existing.next().is_some();
         }

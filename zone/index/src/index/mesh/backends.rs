@@ -105,9 +105,8 @@ impl MeshIndex {
         let outbounds = proxy
             .outbounds()
             .iter()
-            .filter(|outbound| outbound.backend_ref.is_some());
-        let outbounds =
-            outbounds.map(|outbound| outbound.tags.get(SERVICE).map_or("", String::as_str));
+            .filter(|outbound| outbound.backend_ref.is_some())
+            .map(|outbound| outbound.tags.get(SERVICE).map_or("", String::as_str));
         let services = outbounds.map(Arc::from).chain(reachable.listed).collect();
         if self
             .dependents

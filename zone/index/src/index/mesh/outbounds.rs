@@ -43,12 +43,13 @@ impl MeshIndex {
             allocated.map_or_else(OrdMap::new, |allocated| allocated.reachable(&reachable));
         let cross_mesh_targets = allocated
             .into_iter()
-            .flat_map(AllocatedHostnames::cross_mesh);
-        let cross_mesh_targets = cross_mesh_targets.filter_map(|name| hostnames.get(name));
-        let cross_mesh_targets = cross_mesh_targets.flat_map(|outbound| outbound.target_services());
+            .flat_map(AllocatedHostnames::cross_mesh)
+            .filter_map(|name| hostnames.get(name))
+            .flat_map(|outbound| outbound.target_services());
         let destinations = proxy.outbound_services().chain(cross_mesh_targets);
-        let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
-        let cross_mesh: BTreeSet<_> = cross_mesh.collect();
+        let cross_mesh: BTreeSet<_> = destinations
+            .filter_map(|(service, mesh)| Some((service, mesh?)))
+            .collect();
         let addresses = self.addresses.reachable(&reachable);
         let mut upstreams = self.upstreams(proxy, &reachable, &hostnames, &addresses, context);
         upstreams.namespace = proxy.identity.namespace().map(Arc::from);
@@ -90,11 +91,12 @@ impl MeshIndex {
         let hostname_targets = hostnames
             .values()
             .flat_map(|outbound| outbound.target_services());
-        let destinations = proxy.outbound_services().chain(hostname_targets);
-        let destinations = destinations.filter(|(_, mesh)| mesh.is_none());
-        let destinations = destinations.map(|(service, _)| Arc::from(service));
-        let destinations =
-            destinations.chain(addresses.values().map(|target| target.service.clone()));
+        let destinations = proxy
+            .outbound_services()
+            .chain(hostname_targets)
+            .filter(|(_, mesh)| mesh.is_none())
+            .map(|(service, _)| Arc::from(service))
+            .chain(addresses.values().map(|target| target.service.clone()));
         let services: BTreeSet<Arc<str>> = destinations.chain(self.routed_services()).collect();
         let referenced = ReferencedNames {
             services: services.iter(),

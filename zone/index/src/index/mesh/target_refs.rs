@@ -121,11 +121,18 @@ impl MeshIndex {
         let catalog = &self.tables.catalog;
         let zone = &self.tables.zone;
         let previous = std::mem::replace(&mut self.target_refs.previous_catalog, catalog.clone());
-        let routes = self.tables.target_refs.effective().iter().filter(|route| {
-            let mut backends = route.backends.iter();
-            !backends.all(|backend| catalog.matches_same(&previous, backend, &route.identity, zone))
-        });
-        let routes: BTreeSet<_> = routes.map(|route| &route.key).collect();
+        let routes: BTreeSet<_> = self
+            .tables
+            .target_refs
+            .effective()
+            .iter()
+            .filter(|route| {
+                let mut backends = route.backends.iter();
+                !backends
+                    .all(|backend| catalog.matches_same(&previous, backend, &route.identity, zone))
+            })
+            .map(|route| &route.key)
+            .collect();
         if routes.is_empty() {
             return;
         }

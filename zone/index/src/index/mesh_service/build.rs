@@ -57,8 +57,9 @@ impl<'a> BackendInputs<'a> {
         let specs = members
             .iter()
             .filter_map(|(_, member)| member.mesh_service());
-        let identities = specs.flat_map(|spec| &spec.identities);
-        let identities = identities.map(|identity| identity.spiffe_id(&key.mesh));
+        let identities = specs
+            .flat_map(|spec| &spec.identities)
+            .map(|identity| identity.spiffe_id(&key.mesh));
         backend.identities = identities
             .collect::<BTreeSet<_>>()
             .into_iter()
@@ -95,8 +96,9 @@ impl<'a> BackendInputs<'a> {
                 let is_connected =
                     ProxyConnection::of(&endpoint.tags) == ProxyConnection::Connected;
                 let rank = (inbound.ready, is_connected, is_matched);
-                let best = by_address.entry((&endpoint.address, endpoint.port));
-                let best = best.or_insert((rank, inbound));
+                let best = by_address
+                    .entry((&endpoint.address, endpoint.port))
+                    .or_insert((rank, inbound));
                 if rank > best.0 {
                     *best = (rank, inbound);
                 }
@@ -113,19 +115,21 @@ impl<'a> BackendInputs<'a> {
 
     /// Returns the ingresses of the other zones that have the port.
     fn remote_endpoints(self, members: &[Keyed<'a>], port: &CatalogPort) -> Vec<RemoteEndpoint> {
-        let zones = members.iter().filter_map(|(_, member)| {
-            let spec = member.mesh_service()?;
-            // With no other zone to choose from, the state is not worth waiting for.
-            let is_usable =
-                port.kind == TargetKind::MeshService || spec.state == MeshServiceState::Available;
-            let has_port = spec.ports.iter().any(|other| other.port == port.port);
-            if !is_usable || !has_port {
-                return None;
-            }
-            let zone = member.remote_zone(&self.context.zone)?;
-            Some((zone, ProxyConnection::of(&member.labels)))
-        });
-        let mut zones: Vec<_> = zones.collect();
+        let mut zones: Vec<_> = members
+            .iter()
+            .filter_map(|(_, member)| {
+                let spec = member.mesh_service()?;
+                // With no other zone to choose from, the state is not worth waiting for.
+                let is_usable = port.kind == TargetKind::MeshService
+                    || spec.state == MeshServiceState::Available;
+                let has_port = spec.ports.iter().any(|other| other.port == port.port);
+                if !is_usable || !has_port {
+                    return None;
+                }
+                let zone = member.remote_zone(&self.context.zone)?;
+                Some((zone, ProxyConnection::of(&member.labels)))
+            })
+            .collect();
         zones.sort_unstable();
         zones.dedup_by_key(|(zone, _)| *zone);
         let mut remotes = Vec::new();
@@ -157,13 +161,14 @@ fn external_view(
     });
     let convert = |spec| IndexedExternalService::for_endpoints(port, spec);
     let mut previous = previous.iter().flat_map(convert);
-    let services = convert(spec).map(|current| {
-        Arc::new(IndexedExternalService {
-            last_known_good: previous.next().map(Arc::new),
-            ..current
+    let services: Vec<_> = convert(spec)
+        .map(|current| {
+            Arc::new(IndexedExternalService {
+                last_known_good: previous.next().map(Arc::new),
+                ..current
+            })
         })
-    });
-    let services: Vec<_> = services.collect();
+        .collect();
     (!services.is_empty()).then_some(ExternalServiceView {
         services,
         permitted: true,

@@ -77,8 +77,8 @@ impl ServiceMembers {
         let values = tag_sets()
             .chain([labels])
             .flat_map(CompactMap::iter)
-            .map(|(_, value)| value);
-        let values = values.chain([&*dataplane.name, ""]);
+            .map(|(_, value)| value)
+            .chain([&*dataplane.name, ""]);
         let candidates = values
             .filter_map(|value| self.by_value.get(value))
             .flatten();

@@ -178,8 +178,10 @@ impl Counter<'_> {
     fn target(&mut self, target: &ir::Target, route: &RouteKey, change: i64) {
         if let Some(cluster) = target.valid_cluster() {
             counts::add_nested(self.routes_by_cluster, cluster, route, change);
-            let policies = self.by_cluster.entry(cluster.clone());
-            let policies = policies.or_insert_with(|| cluster_policies(self.old, cluster).into());
+            let policies = self
+                .by_cluster
+                .entry(cluster.clone())
+                .or_insert_with(|| cluster_policies(self.old, cluster).into());
             let policies = Arc::clone(policies);
             self.count(&policies, Some(route), change);
         }

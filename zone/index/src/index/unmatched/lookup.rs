@@ -321,8 +321,9 @@ fn not_found(target: &TargetRef) -> Mismatch {
         (" in namespace ", target.namespace.as_str()),
         (" with the labels ", labels.as_deref().unwrap_or_default()),
         (" with sectionName ", target.section_name.as_str()),
-    ];
-    let parts = parts.into_iter().filter(|(_, value)| !value.is_empty());
+    ]
+    .into_iter()
+    .filter(|(_, value)| !value.is_empty());
     let details: String = parts.flat_map(|(text, value)| [text, value]).collect();
     let scope = match target.kind {
         TargetKind::Dataplane => " among the sidecars that the policy can select",

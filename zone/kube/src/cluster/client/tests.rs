@@ -53,8 +53,9 @@ async fn start(protocol: &str, max_streams: u32, keepalive: Keepalive) -> (Clien
     let acceptor = TlsAcceptor::from(Arc::new(tls));
     let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
     let listener = TcpListener::bind(any_port).await.unwrap();
-    let proxy = FaultProxy::start(any_port, listener.local_addr().unwrap());
-    let proxy = proxy.await.unwrap();
+    let proxy = FaultProxy::start(any_port, listener.local_addr().unwrap())
+        .await
+        .unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let handshake = acceptor.accept(stream);

@@ -71,8 +71,10 @@ impl ClusterCache {
     /// Marks the Secrets and ConfigMaps of a policy, which decides what entries they have.
     pub(super) fn mark_data_changed(&mut self, policy: &WatchedKey) {
         if policy.kind.is_edge() {
-            let data = self.selection.needs(policy);
-            let data = data.filter(|key| key.kind >= WatchedKind::OpaqueSecret);
+            let data = self
+                .selection
+                .needs(policy)
+                .filter(|key| key.kind >= WatchedKind::OpaqueSecret);
             self.changes.resources.extend(data.cloned());
         }
     }

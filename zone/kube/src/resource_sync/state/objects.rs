@@ -27,8 +27,12 @@ impl SyncState {
         };
         match event {
             Event::Init => {
-                let known = self.objects.entries.keys().chain(&self.objects.undecodable);
-                let known = known.filter(|id| id.0 == kind.name);
+                let known = self
+                    .objects
+                    .entries
+                    .keys()
+                    .chain(&self.objects.undecodable)
+                    .filter(|id| id.0 == kind.name);
                 self.objects.unlisted.extend(known.cloned());
                 if kind.name == SECRET.name {
                     let namespace = &self.objects.origin.namespace;

@@ -75,8 +75,11 @@ impl SyncState {
             let Some(entry) = self.objects.entries.get_mut(&id) else {
                 continue;
             };
-            let state = entry.key.as_ref().and_then(|key| self.states.get(key));
-            let state = state.filter(|state| state.revision >= entry.changed_at);
+            let state = entry
+                .key
+                .as_ref()
+                .and_then(|key| self.states.get(key))
+                .filter(|state| state.revision >= entry.changed_at);
             let hint = match state.and_then(|state| entry.missing_secret(state)) {
                 Some(name) => {
                     let mesh = entry.key.as_ref().map_or("", |key| &key.mesh);

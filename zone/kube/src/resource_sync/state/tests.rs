@@ -88,8 +88,8 @@ fn meshes_are_written_first_and_deleted_last() {
 #[test]
 fn orphan_is_deleted_only_after_its_kind_is_listed() {
     let mut state = new_state();
-    let stored = [("orphan", "c-1"), ("late", "c-1"), ("foreign", "c-2")];
-    let stored = stored.map(|(name, cluster)| resource("MeshGateway", "m", name, cluster));
+    let stored = [("orphan", "c-1"), ("late", "c-1"), ("foreign", "c-2")]
+        .map(|(name, cluster)| resource("MeshGateway", "m", name, cluster));
     observe(&mut state, 0, &stored);
     state.on_object_event(GATEWAY, Event::Init);
     state.on_object_event(GATEWAY, Event::InitApply(decode(gateway("m", "early"))));

@@ -28,11 +28,17 @@ impl ControlPlaneWriter {
             return;
         };
         let is_rejected = self.rejected.contains(&by_mesh(failed));
-        let writes = self.writes.keys.iter();
-        let writes = writes.filter(|(_, key)| protects(failed, key));
+        let writes = self
+            .writes
+            .keys
+            .iter()
+            .filter(|(_, key)| protects(failed, key));
         // A rejected object is still in the cluster, and has lost its protection there too.
-        let deletions = self.deletions.keys.iter();
-        let deletions = deletions.filter(|(_, key)| !is_rejected && protects(key, failed));
+        let deletions = self
+            .deletions
+            .keys
+            .iter()
+            .filter(|(_, key)| !is_rejected && protects(key, failed));
         let waiting = writes.chain(deletions).map(|(_, key)| key.clone());
         for key in waiting.collect::<Vec<_>>() {
             self.dequeue(&key);

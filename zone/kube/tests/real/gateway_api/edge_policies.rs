@@ -25,12 +25,15 @@ fn ancestor_field(policy: &str, kind: &str, field: &str) -> String {
 fn bind_tenant_role(fixture: &Fixture) {
     let kinds: std::collections::BTreeMap<String, Vec<String>> =
         serde_saphyr::from_str(TENANT_KINDS).unwrap();
-    let resources = kinds.iter().flat_map(|(group, plurals)| {
-        plurals
-            .iter()
-            .map(move |plural| format!("{plural}.{group}"))
-    });
-    let resources = resources.collect::<Vec<_>>().join(",");
+    let resources = kinds
+        .iter()
+        .flat_map(|(group, plurals)| {
+            plurals
+                .iter()
+                .map(move |plural| format!("{plural}.{group}"))
+        })
+        .collect::<Vec<_>>()
+        .join(",");
     fixture.run(&format!(
         "create role tenant --verb=get,create,patch --resource={resources}"
     ));

@@ -139,8 +139,9 @@ pub(crate) fn route(id: &str, parents: &str) -> String {
     let (namespace, name) = id.split_once('/').unwrap();
     let parents = parents
         .split(' ')
-        .map(|name| format!("{{ name: {name}, namespace: default }}"));
-    let parents = parents.collect::<Vec<_>>().join(", ");
+        .map(|name| format!("{{ name: {name}, namespace: default }}"))
+        .collect::<Vec<_>>()
+        .join(", ");
     format!(
         "---
 apiVersion: gateway.networking.k8s.io/v1

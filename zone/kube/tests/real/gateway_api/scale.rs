@@ -35,8 +35,9 @@ fn during<T: Send>(action: impl FnOnce(), mut repeat: impl FnMut() -> T + Send) 
 
 fn create_routes(fixture: &Fixture, numbers: std::ops::Range<usize>) {
     let ids = numbers.map(|number| format!("default/r{number}"));
-    let manifests = ids.map(|id| service(&id, 1) + &route(&id, "edge"));
-    let manifests: String = manifests.collect();
+    let manifests: String = ids
+        .map(|id| service(&id, 1) + &route(&id, "edge"))
+        .collect();
     fixture
         .kubectl("create --validate=false -f -", &manifests)
         .unwrap();

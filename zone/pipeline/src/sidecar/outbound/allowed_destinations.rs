@@ -231,8 +231,8 @@ pub(super) fn listener_filters(rules: &[&PassthroughRule]) -> Vec<ListenerFilter
     let inspectors = [
         tls_inspector(),
         empty_config("http_inspector", "HttpInspector"),
-    ];
-    let inspectors = inspectors.map(|inspector| ListenerFilter {
+    ]
+    .map(|inspector| ListenerFilter {
         filter_disabled: disabled.clone(),
         ..inspector
     });
@@ -242,10 +242,10 @@ pub(super) fn listener_filters(rules: &[&PassthroughRule]) -> Vec<ListenerFilter
 }
 
 fn port_ranges(rules: &[&PassthroughRule]) -> impl Iterator<Item = Rule> + use<> {
-    let ports = rules
+    let ports: BTreeSet<i32> = rules
         .iter()
-        .filter_map(|rule| i32::try_from(rule.port?).ok());
-    let ports: BTreeSet<i32> = ports.collect();
+        .filter_map(|rule| i32::try_from(rule.port?).ok())
+        .collect();
     ports.into_iter().map(|start| {
         let end = start + 1;
         Rule::DestinationPortRange(Int32Range { start, end })

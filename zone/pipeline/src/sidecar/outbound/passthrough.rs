@@ -89,12 +89,15 @@ fn add_outbound(
 ) {
     snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
     let name = format!("outbound:passthrough:{}", family(bind_ip));
-    let rules = allowed.into_iter().flatten().filter(|rule| {
-        let is_other_family = matches!(rule.target, PassthroughTarget::Network(network)
+    let rules: Vec<_> = allowed
+        .into_iter()
+        .flatten()
+        .filter(|rule| {
+            let is_other_family = matches!(rule.target, PassthroughTarget::Network(network)
             if network.addr().is_ipv4() != bind_ip.is_ipv4());
-        !is_other_family && rule.port != Some(port)
-    });
-    let rules: Vec<_> = rules.collect();
+            !is_other_family && rule.port != Some(port)
+        })
+        .collect();
     let http2 = format!("{name}:http2");
     let mut clusters = vec![Arc::from(BLACKHOLE_CLUSTER)];
     if allowed.is_none() || !rules.is_empty() {
@@ -126,9 +129,11 @@ fn add_outbound(
         }
     };
     // A connection to a VIP gets here if the hostname was just removed or does not have this port.
-    let vip_cidrs = ranges.networks();
-    let vip_cidrs = vip_cidrs.filter(|vip_cidrs| vip_cidrs.addr().is_ipv4() == bind_ip.is_ipv4());
-    let vip_cidrs: Vec<_> = vip_cidrs.map(cidr_range).collect();
+    let vip_cidrs: Vec<_> = ranges
+        .networks()
+        .filter(|vip_cidrs| vip_cidrs.addr().is_ipv4() == bind_ip.is_ipv4())
+        .map(cidr_range)
+        .collect();
     let vip_chain = (!vip_cidrs.is_empty()).then(|| FilterChain {
         filter_chain_match: Some(FilterChainMatch {
             prefix_ranges: vip_cidrs,
@@ -136,8 +141,11 @@ fn add_outbound(
         }),
         ..tcp_proxy_chain(BLACKHOLE_CLUSTER)
     });
-    let chains = vip_chain.into_iter().chain(forwarding);
-    let chains = chains.chain([closed_port_chain(port)]).collect();
+    let chains = vip_chain
+        .into_iter()
+        .chain(forwarding)
+        .chain([closed_port_chain(port)])
+        .collect();
     let listener_filters = allowed_destinations::listener_filters(&rules);
     let listener = Listener {
         continue_on_listener_filters_timeout: !listener_filters.is_empty(),

@@ -20,13 +20,15 @@ pub(super) const HTTP: &str = "{name: http, port: 8080, protocol: HTTP}";
 
 /// The Services `v1` to `v3` and `empty`, with port 80.
 static SERVICES: LazyLock<Vec<Value>> = LazyLock::new(|| {
-    let services = ["v1", "v2", "v3"].map(|name| {
-        (
-            name,
-            json!([{"address": "127.0.0.1", "port": echo::start(name)}]),
-        )
-    });
-    let services = services.into_iter().chain([("empty", json!([]))]);
+    let services = ["v1", "v2", "v3"]
+        .map(|name| {
+            (
+                name,
+                json!([{"address": "127.0.0.1", "port": echo::start(name)}]),
+            )
+        })
+        .into_iter()
+        .chain([("empty", json!([]))]);
     let documents = services.map(|(name, endpoints)| {
         let spec = json!({"ports": [{"port": 80, "endpoints": endpoints}]});
         json!({"type": "BackendService", "name": format!("{name}.ns"), "spec": spec})
@@ -117,8 +119,12 @@ impl ServedGateway {
             json!({"type": "Dataplane", "mesh": "default", "name": "gw", "networking": {
                 "address": address.to_string(), "gateway": {"type": "BUILTIN", "tags": tags}}}),
         ];
-        let all = common.iter().chain(&*SERVICES).chain(documents).zip(1..);
-        let all = all.map(|(document, revision)| fixture::resource(document, revision));
+        let all = common
+            .iter()
+            .chain(&*SERVICES)
+            .chain(documents)
+            .zip(1..)
+            .map(|(document, revision)| fixture::resource(document, revision));
         let mut index = Index::new("");
         index.apply(
             all.map(|one| (one.key.clone(), Some(one)))

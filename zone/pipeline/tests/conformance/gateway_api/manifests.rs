@@ -42,8 +42,9 @@ fn documents(manifest: &str) -> Vec<Value> {
         .replace("port: HTTP", "port: 8080");
     let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
     let declared = objects.iter().find(|object| object["kind"] == "Gateway");
-    let parent = declared.and_then(|declared| declared["metadata"]["name"].as_str());
-    let parent = parent.unwrap_or("same-namespace");
+    let parent = declared
+        .and_then(|declared| declared["metadata"]["name"].as_str())
+        .unwrap_or("same-namespace");
     let mut documents = vec![gateway(HTTP)];
     if let Some(declared) = declared {
         documents[0]["spec"] = declared["spec"].clone();
@@ -88,8 +89,8 @@ fn find<'a>(nodes: impl IntoIterator<Item = &'a Value>, field: &str) -> Vec<&'a 
     reason = "the test reads its settings from the environment"
 )]
 fn explain_names_backend_that_envoy_chooses_for_suite_manifests() {
-    let suite = std::env::var("TORII_GATEWAY_API_SOURCE");
-    let suite = suite.expect("TORII_GATEWAY_API_SOURCE should be set");
+    let suite =
+        std::env::var("TORII_GATEWAY_API_SOURCE").expect("TORII_GATEWAY_API_SOURCE should be set");
     let mut rng = SeededRng::new(1);
     for name in MANIFESTS {
         let file = Path::new(&suite).join(format!("tests/{name}.yaml"));

@@ -360,8 +360,10 @@ fn listener_that_cannot_be_served_keeps_its_hostname_from_wildcard() {
 #[test]
 #[ignore = "needs Envoy"]
 fn port_with_many_listeners_answers_404_outside_their_domains() {
-    let listeners = (0..64).map(|n| https(&format!("h{n}"), &format!(", hostname: h{n}.c.com")));
-    let listeners = listeners.collect::<Vec<_>>().join(", ");
+    let listeners = (0..64)
+        .map(|n| https(&format!("h{n}"), &format!(", hostname: h{n}.c.com")))
+        .collect::<Vec<_>>()
+        .join(", ");
     let mut gateway = gateway(&https("own", ", hostname: a.com"));
     gateway["spec"]["allowedListeners"] = json!({"namespaces": {"from": "Same"}});
     let set = format!("{{parentRef: {{name: edge}}, listeners: [{listeners}]}}");

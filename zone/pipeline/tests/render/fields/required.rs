@@ -12,8 +12,9 @@ use super::zone::admit;
 /// Removes the field from the first object at its path. Returns `None` if there is no such object.
 fn remove(document: &mut Value, path: &str) -> Option<()> {
     let (parent, name) = path.rsplit_once('.').unwrap_or(("", path));
-    let steps = parent.split_terminator('.');
-    let steps = steps.map(|step| format!("/{}", step.replace("[]", "/0")));
+    let steps = parent
+        .split_terminator('.')
+        .map(|step| format!("/{}", step.replace("[]", "/0")));
     let parent = document.pointer_mut(&steps.collect::<String>())?;
     parent.as_object_mut()?.remove(name);
     Some(())

@@ -60,8 +60,10 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
         return check_confined("", after);
     }
     for part in new.iter().filter(|part| !old.contains(part)) {
-        let hosts = [&part["domains"], &part["filterChainMatch"]["serverNames"]];
-        let mut hosts = hosts.into_iter().filter_map(Value::as_array).flatten();
+        let mut hosts = [&part["domains"], &part["filterChainMatch"]["serverNames"]]
+            .into_iter()
+            .filter_map(Value::as_array)
+            .flatten();
         if !part.to_string().contains(TENANT)
             || hosts.any(|host| !host.to_string().contains(TENANT))
         {

@@ -70,10 +70,11 @@ impl Generator {
             match TenantObject::new(kind, name.as_str().unwrap(), spec.clone(), self.percent(25)) {
                 Ok(object) => return Some(object),
                 Err(field) => {
-                    let path = field
+                    let path: Vec<_> = field
                         .split(['.', '[', ']', '"'])
-                        .filter(|step| !step.is_empty());
-                    let path: Vec<_> = path.skip_while(|step| *step == "spec").collect();
+                        .filter(|step| !step.is_empty())
+                        .skip_while(|step| *step == "spec")
+                        .collect();
                     self.repair(&mut spec, &schema, &path, &mut Vec::new());
                 }
             }

@@ -17,8 +17,7 @@ fn web_by_tag() -> String {
 fn advertising(number: u8, tag_sets: &[&str]) -> String {
     let services = tag_sets.iter().map(|tags| {
         format!("{{mesh: default, instances: 1, tags: {{kuma.io/service: shop, kuma.io/zone: west, {tags}}}}}")
-    });
-    let services = services.collect::<Vec<_>>().join(", ");
+    }).collect::<Vec<_>>().join(", ");
     west_ingress(number) + &format!("\nlabels: {{}}\navailableServices: [{services}]")
 }
 

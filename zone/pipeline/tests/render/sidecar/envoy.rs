@@ -76,8 +76,10 @@ fn envoy_accepts_inbounds_of_every_protocol_and_mode() {
             .concat();
             let rendered = rendered(&documents);
             assert_eq!(rendered.errors, []);
-            let served = rendered.resources.of_type(TypeUrl::Listener);
-            let served = served.filter(|resource| resource.name.starts_with("inbound:127."));
+            let served = rendered
+                .resources
+                .of_type(TypeUrl::Listener)
+                .filter(|resource| resource.name.starts_with("inbound:127."));
             assert_eq!(served.count(), 5);
             assert_eq!(
                 support::validation_error(&envoy, bootstrap(&rendered)),

@@ -95,8 +95,8 @@ fn mirror_samples_requests_of_every_weighted_backend() {
         "backends: [{weight: 50, destination: {kuma.io/service: a}}, {weight: 50, destination: {kuma.io/service: b}}], \
          filters: [{mirror: {percentage: 50, backend: {destination: {kuma.io/service: mirror}}}}]",
     );
-    let instances = [("a", 7000), ("b", 7002), ("mirror", 7004)];
-    let instances = instances.map(|(name, port)| instance(name, name, port, ""));
+    let instances = [("a", 7000), ("b", 7002), ("mirror", 7004)]
+        .map(|(name, port)| instance(name, name, port, ""));
     let zone = network.zone("", &[&gateway, &instances.join("\n---\n")]);
     network.start(&zone, "gw", "gw");
     let requests: Vec<_> = (0..400).map(|n| format!("GET /{n:03}")).collect();

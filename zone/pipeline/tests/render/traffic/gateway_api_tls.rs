@@ -25,8 +25,8 @@ const UNVERIFIED: &str = "wellKnownCACertificates: torii.io/insecure-skip-verify
 const SPIFFE_ID: &str = "spiffe://example.com/a";
 
 fn issue(network: &Network) -> Identity {
-    let names = ["*.example.com", "*.sub.example.com", "example.org"];
-    let names = names.map(|name| SanType::DnsName(name.try_into().unwrap()));
+    let names = ["*.example.com", "*.sub.example.com", "example.org"]
+        .map(|name| SanType::DnsName(name.try_into().unwrap()));
     let uri = SanType::URI(SPIFFE_ID.try_into().unwrap());
     network.issue(names.into_iter().chain([uri]).collect())
 }

@@ -112,8 +112,10 @@ impl Network {
 
     /// Returns the bootstrap for these resources, with an identity that has these URIs.
     pub(super) fn with_uris(&self, resources: &XdsSnapshot, uris: &[String]) -> Value {
-        let uris = uris.iter().cloned();
-        let uris = uris.map(|uri| SanType::URI(uri.try_into().unwrap()));
+        let uris = uris
+            .iter()
+            .cloned()
+            .map(|uri| SanType::URI(uri.try_into().unwrap()));
         let (certificate, key) = self.issue(uris.collect());
         let mut config = bootstrap(resources);
         for secret in config["staticResources"]["secrets"].as_array_mut().unwrap() {
@@ -183,8 +185,13 @@ pub(super) fn exchange(mut stream: impl Read + Write, request: &str, headers: &[
         .iter()
         .any(|header| header.starts_with("content-length:"));
     let length = (!has_length).then_some("content-length: 0");
-    let headers = headers.iter().copied().chain(host);
-    let headers: Vec<_> = headers.chain(["connection: close"]).chain(length).collect();
+    let headers: Vec<_> = headers
+        .iter()
+        .copied()
+        .chain(host)
+        .chain(["connection: close"])
+        .chain(length)
+        .collect();
     let version = if request.contains(" HTTP/") {
         ""
     } else {

@@ -71,10 +71,10 @@ fn check_form(rows: &[&Row], api: Api, form: Form) -> Vec<String> {
         .iter()
         .filter(|(_, rows)| rows.iter().any(|row| row.sends_requests()));
     // Before Envoy, whose first health checks would fail otherwise.
-    let apps = scenarios
+    let apps: Vec<_> = scenarios
         .iter()
-        .map(|(scenario, _)| App::start(network.address(scenario.app_port())));
-    let apps: Vec<_> = apps.collect();
+        .map(|(scenario, _)| App::start(network.address(scenario.app_port())))
+        .collect();
     network.run(merge(served.map(|(scenario, _)| scenario.bootstrap())));
 
     let mut failures = Vec::new();
@@ -166,9 +166,12 @@ impl RunningGateway<'_> {
     /// Sends a request, and describes each way in which its result is not as expected.
     fn send(&self, request: &Exchange, host: &str, path: &str) -> Vec<String> {
         let line = request.send.replace("$PATH", path);
-        let headers = request.headers.iter();
-        let headers = headers.map(|header| header.replace("$61_KIB", &"a".repeat(61 << 10)));
-        let headers: Vec<_> = headers.chain([format!("host: {host}")]).collect();
+        let headers: Vec<_> = request
+            .headers
+            .iter()
+            .map(|header| header.replace("$61_KIB", &"a".repeat(61 << 10)))
+            .chain([format!("host: {host}")])
+            .collect();
         let headers: Vec<_> = headers.iter().map(String::as_str).collect();
         let counts = || request.backend.keys().map(|text| self.app.count(text));
         let before: Vec<_> = counts().collect();

@@ -53,10 +53,13 @@ impl Services {
             documents.push(instance(service, service, port, ""));
         }
         for (base, client) in (9000..).step_by(100).zip(CLIENTS) {
-            let outbounds = (base..).zip(services).map(|(port, service)| {
-                format!("{{address: $IP, port: {port}, tags: {{kuma.io/service: {service}}}}}")
-            });
-            let outbounds = outbounds.collect::<Vec<_>>().join(", ");
+            let outbounds = (base..)
+                .zip(services)
+                .map(|(port, service)| {
+                    format!("{{address: $IP, port: {port}, tags: {{kuma.io/service: {service}}}}}")
+                })
+                .collect::<Vec<_>>()
+                .join(", ");
             let dataplane = instance(client, client, base + 50, "");
             documents.push(format!("{dataplane}\n  outbound: [{outbounds}]"));
         }

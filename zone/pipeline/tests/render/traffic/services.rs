@@ -12,8 +12,9 @@ use super::{MTLS, instance};
 
 /// Returns the sidecar `web`, whose outbounds from port 8081 on have these references.
 fn client(references: &[&str]) -> String {
-    let outbounds = references.iter().zip(8081..);
-    let outbounds: Vec<_> = outbounds
+    let outbounds: Vec<_> = references
+        .iter()
+        .zip(8081..)
         .map(|(reference, port)| {
             format!("{{address: $IP, port: {port}, backendRef: {{{reference}}}}}")
         })

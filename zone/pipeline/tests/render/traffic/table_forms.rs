@@ -109,18 +109,23 @@ impl Api {
             Self::MeshHTTPRoute | Self::HTTPRoute => "type: PathPrefix",
         };
         // A rule of an HTTPRoute may have at most 64 matches.
-        let rules = prefixes.chunks(50).map(|prefixes| {
-            let matches: Vec<_> = prefixes
-                .iter()
-                .map(|prefix| format!("{{path: {{{path_type}, value: '{prefix}'}}}}"))
-                .collect();
-            let matches = matches.join(", ");
-            match self {
-                Self::MeshHTTPRoute => format!("{{matches: [{matches}], default: {{{action}}}}}"),
-                _ => format!("{{matches: [{matches}], {action}}}"),
-            }
-        });
-        let rules = rules.collect::<Vec<_>>().join(", ");
+        let rules = prefixes
+            .chunks(50)
+            .map(|prefixes| {
+                let matches: Vec<_> = prefixes
+                    .iter()
+                    .map(|prefix| format!("{{path: {{{path_type}, value: '{prefix}'}}}}"))
+                    .collect();
+                let matches = matches.join(", ");
+                match self {
+                    Self::MeshHTTPRoute => {
+                        format!("{{matches: [{matches}], default: {{{action}}}}}")
+                    }
+                    _ => format!("{{matches: [{matches}], {action}}}"),
+                }
+            })
+            .collect::<Vec<_>>()
+            .join(", ");
         let body = format!("hostnames: [{hostnames}], rules: [{rules}]");
         match self {
             Self::MeshGatewayRoute => self.attach(

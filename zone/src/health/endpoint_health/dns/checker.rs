@@ -151,11 +151,16 @@ impl DnsChecker {
         let parsed = blocking_pool::run(page.len(), move || {
             serde_json::from_slice::<ClustersPage>(&page)
         });
-        let clusters = parsed.await.ok()?.ok()?.cluster_statuses;
-        let clusters = clusters.into_iter().map(|cluster| {
-            let hosts = cluster.host_statuses.into_iter().map(|host| host.hostname);
-            (cluster.name, hosts.collect::<Vec<_>>())
-        });
+        let clusters = parsed
+            .await
+            .ok()?
+            .ok()?
+            .cluster_statuses
+            .into_iter()
+            .map(|cluster| {
+                let hosts = cluster.host_statuses.into_iter().map(|host| host.hostname);
+                (cluster.name, hosts.collect::<Vec<_>>())
+            });
         Some(clusters.collect())
     }
 }

@@ -137,15 +137,18 @@ impl DnsFindings {
         for (proxy, gateway) in
             gateways.filter(|(id, _)| has_egress || self.proxies.contains_key(*id))
         {
-            let clusters = gateway.clusters.iter().filter_map(|(name, cluster)| {
-                let endpoints = gateway.endpoints_of(name).into_iter();
-                let findings =
-                    endpoints.map(|endpoint| self.find(proxy, &cluster.service, endpoint));
-                let best =
-                    findings.min_by_key(|finding| finding.map(|finding| finding.resolution))??;
-                Some((&**name, best))
-            });
-            let clusters: BTreeMap<&str, &Finding> = clusters.collect();
+            let clusters: BTreeMap<&str, &Finding> = gateway
+                .clusters
+                .iter()
+                .filter_map(|(name, cluster)| {
+                    let endpoints = gateway.endpoints_of(name).into_iter();
+                    let findings =
+                        endpoints.map(|endpoint| self.find(proxy, &cluster.service, endpoint));
+                    let best = findings
+                        .min_by_key(|finding| finding.map(|finding| finding.resolution))??;
+                    Some((&**name, best))
+                })
+                .collect();
             if clusters.is_empty() {
                 continue;
             }

@@ -213,17 +213,19 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
         traffic: &mut Arc<ir::TrafficPolicy>,
         report: &mut Diagnostics,
     ) -> TranslatedRoute<'a> {
-        let rules = (0..route.rules.len()).map(|index| {
-            rule::translate(
-                route,
-                index,
-                self.routes.address,
-                self.context,
-                traffic,
-                report,
-            )
-        });
-        let rules: Vec<_> = rules.map(Arc::new).collect();
+        let rules: Vec<_> = (0..route.rules.len())
+            .map(|index| {
+                rule::translate(
+                    route,
+                    index,
+                    self.routes.address,
+                    self.context,
+                    traffic,
+                    report,
+                )
+            })
+            .map(Arc::new)
+            .collect();
         TranslatedRoute {
             matches: route
                 .hostnames_on(self.hostname)

@@ -175,8 +175,9 @@ fn followed_by(first: &HeaderEdits, second: &HeaderEdits) -> HeaderEdits {
         .values
         .iter()
         .filter(|edit| edit.action() == ir::HeaderAction::Set);
-    let replaced = set.map(ir::HeaderEdit::name);
-    let replaced = replaced.chain(second.remove.iter().map(String::as_str));
+    let replaced = set
+        .map(ir::HeaderEdit::name)
+        .chain(second.remove.iter().map(String::as_str));
     let kept = first.values.iter().filter(|edit| {
         let mut replaced = replaced.clone();
         !replaced.any(|name| name.eq_ignore_ascii_case(edit.name()))

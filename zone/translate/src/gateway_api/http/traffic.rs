@@ -29,11 +29,14 @@ pub(super) fn translate(
         _ => (TargetKind::HTTPRoute, Protocol::Http),
     };
     let zone = &*context.view.upstreams.zone;
-    let policies = context.api.route_policies.of_route(kind, &route.name, zone);
-    let policies = policies.filter(|policy| {
-        let section = &*policy.target.section_name;
-        section.is_empty() || rule.name.as_deref() == Some(section)
-    });
+    let policies = context
+        .api
+        .route_policies
+        .of_route(kind, &route.name, zone)
+        .filter(|policy| {
+            let section = &*policy.target.section_name;
+            section.is_empty() || rule.name.as_deref() == Some(section)
+        });
     let rule_values = RuleValues {
         policies: policies.cloned().collect(),
         request_timeout: total_timeout(rule).map(|(field, timeout)| Sourced {

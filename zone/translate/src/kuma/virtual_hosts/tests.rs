@@ -63,12 +63,14 @@ fn group_hosts(
         routes: "part".to_owned(),
         listeners: references,
     };
-    let indexes = listeners.iter().map(|(_, routes)| {
-        let mut index = RoutesByHostname::default();
-        routes.iter().for_each(|route| index.insert(route));
-        index
-    });
-    let indexes: Vec<_> = indexes.collect();
+    let indexes: Vec<_> = listeners
+        .iter()
+        .map(|(_, routes)| {
+            let mut index = RoutesByHostname::default();
+            routes.iter().for_each(|route| index.insert(route));
+            index
+        })
+        .collect();
     let found = hosts(
         &group,
         |i| &indexes[i],

@@ -193,8 +193,10 @@ fn sink(
         (AccessLogBackendType::Tcp, _, Some(tcp), _) => tcp_sink(tcp, templates),
         (AccessLogBackendType::OpenTelemetry, .., Some(otlp)) => {
             let (collector, url) = collector(templates.proxy, source, otlp)?;
-            let resource = templates.proxy.attributes();
-            let resource = resource.map(|(key, value)| (key.to_owned(), LogValue::Text(value)));
+            let resource = templates
+                .proxy
+                .attributes()
+                .map(|(key, value)| (key.to_owned(), LogValue::Text(value)));
             Ok(LogSink::OpenTelemetry {
                 cluster: collector.cluster,
                 url,
@@ -209,8 +211,8 @@ fn sink(
 
 /// Writes each entry with its address to the pipe of the agent, which forwards it.
 fn tcp_sink(tcp: &AccessLogTcp, templates: &LogTemplates<'_>) -> Result<LogSink, String> {
-    let endpoint = CollectorEndpoint::parse(&tcp.address, None);
-    let endpoint = endpoint.ok_or("tcp.address must be HOST:PORT")?;
+    let endpoint =
+        CollectorEndpoint::parse(&tcp.address, None).ok_or("tcp.address must be HOST:PORT")?;
     templates.proxy.check_not_own(&endpoint)?;
     let pipe = templates.origin.pipe.ok_or(
         "a Tcp backend needs the access log pipe of a data plane agent: start the proxy with torii dp run or kuma-dp, or use another type",

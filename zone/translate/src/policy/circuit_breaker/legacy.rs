@@ -39,8 +39,10 @@ pub fn translate(policies: &[&Policy<CircuitBreaker>]) -> ir::CircuitBreaker {
     // Every cluster has a copy.
     sources.shrink_to_fit();
     let limit = |field: fn(Thresholds) -> Option<u32>| {
-        let layers = confs.iter().filter_map(|conf| conf.thresholds);
-        let mut layers = layers.chain([defaults::DEFAULT_THRESHOLDS]);
+        let mut layers = confs
+            .iter()
+            .filter_map(|conf| conf.thresholds)
+            .chain([defaults::DEFAULT_THRESHOLDS]);
         layers.find_map(field).unwrap_or(u32::MAX)
     };
     ir::CircuitBreaker {
@@ -68,8 +70,10 @@ fn outlier_detection(confs: &[&Conf]) -> ir::OutlierDetection {
     };
     let interval = time(|conf| conf.interval);
     let base_time = time(|conf| conf.base_ejection_time);
-    let max_percent = confs.iter().find_map(|conf| conf.max_ejection_percent);
-    let max_percent = max_percent.map(|percent| percent.min(MAX_PERCENT));
+    let max_percent = confs
+        .iter()
+        .find_map(|conf| conf.max_ejection_percent)
+        .map(|percent| percent.min(MAX_PERCENT));
     match detectors {
         Some(detectors) => ir::OutlierDetection {
             detection: Detection::Detectors(detectors),

@@ -33,11 +33,11 @@ pub fn translate(
     if let Some(spec) = &conf.abort {
         let status = spec
             .http_status
-            .filter(|status| (200..600).contains(status));
-        let status = status.ok_or(InvalidField {
-            field: "conf.abort.httpStatus",
-            reason: "must be between 200 and 599",
-        })?;
+            .filter(|status| (200..600).contains(status))
+            .ok_or(InvalidField {
+                field: "conf.abort.httpStatus",
+                reason: "must be between 200 and 599",
+            })?;
         abort = fault(status, spec.percentage);
     }
     if let Some(spec) = &conf.response_bandwidth {

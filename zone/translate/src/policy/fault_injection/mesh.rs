@@ -133,14 +133,16 @@ fn entry(conf: &HttpFaultConf, source: Source) -> Result<Option<ir::FaultInjecti
     let mut abort = None;
     let mut bandwidth_kbps = None;
     if let Some(spec) = conf.delay.as_ref().filter(|spec| spec.value.nanos != 0) {
-        let value = go_duration(spec.value).and_then(ir::Duration::nonzero);
-        let value = value.ok_or("delay.value must be at least 1ms")?;
+        let value = go_duration(spec.value)
+            .and_then(ir::Duration::nonzero)
+            .ok_or("delay.value must be at least 1ms")?;
         delay = fault(value, &spec.percentage)?;
     }
     if let Some(spec) = &conf.abort {
-        let status = u32::try_from(spec.http_status).ok();
-        let status = status.filter(|status| (200..600).contains(status));
-        let status = status.ok_or("abort.httpStatus must be between 200 and 599")?;
+        let status = u32::try_from(spec.http_status)
+            .ok()
+            .filter(|status| (200..600).contains(status))
+            .ok_or("abort.httpStatus must be between 200 and 599")?;
         abort = fault(status, &spec.percentage)?;
     }
     if let Some(spec) = &conf.response_bandwidth {

@@ -86,11 +86,15 @@ fn http_request(http: &Http, default_host: Option<&str>) -> Option<ProbeRequest>
         .iter()
         .filter_map(|entry| Some((entry.header.as_ref()?, entry.append)));
     // By default Envoy sends the cluster name, which services that check the Host header reject.
-    let host = entries.clone().find_map(|(entry, _)| {
-        let is_usable = header::is_host(&entry.key) && header::validate_text(&entry.value).is_ok();
-        is_usable.then_some(entry.value.as_str())
-    });
-    let host = host.filter(|host| !host.is_empty()).or(default_host);
+    let host = entries
+        .clone()
+        .find_map(|(entry, _)| {
+            let is_usable =
+                header::is_host(&entry.key) && header::validate_text(&entry.value).is_ok();
+            is_usable.then_some(entry.value.as_str())
+        })
+        .filter(|host| !host.is_empty())
+        .or(default_host);
     let headers = entries.filter_map(|(entry, append)| {
         header_edit(&entry.key, &entry.value, append.unwrap_or(true))
     });

@@ -113,9 +113,10 @@ fn http_request(http: &MeshHttpCheck, context: &ClusterContext<'_>) -> ProbeRequ
             .zip(actions)
             .map(|(value, action)| (&*entry.name, value, action))
     });
-    let headers = tags.into_iter().chain(values);
-    let headers =
-        headers.filter_map(|(name, value, action)| HeaderEdit::new(name, value, action).ok());
+    let headers = tags
+        .into_iter()
+        .chain(values)
+        .filter_map(|(name, value, action)| HeaderEdit::new(name, value, action).ok());
     let statuses = http
         .expected_statuses
         .iter()

@@ -38,10 +38,12 @@ pub fn translate(policy: &Policy<RateLimit>) -> Result<Option<ir::RateLimit>, In
         });
     };
     let response = http.on_rate_limit.as_ref();
-    let headers = response.into_iter().flat_map(|response| &response.headers);
-    let headers = headers.filter_map(|header| {
-        header_edit(&header.key, &header.value, header.append.unwrap_or(false))
-    });
+    let headers = response
+        .into_iter()
+        .flat_map(|response| &response.headers)
+        .filter_map(|header| {
+            header_edit(&header.key, &header.value, header.append.unwrap_or(false))
+        });
     let status = response.and_then(|response| u16::try_from(response.status?).ok());
     Ok(Some(ir::RateLimit {
         source: source(policy, "conf.http"),

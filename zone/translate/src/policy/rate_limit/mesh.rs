@@ -128,11 +128,11 @@ pub(crate) fn candidates(matched: &MatchedPolicies) -> Vec<ir::RateLimit> {
     let for_routes = matched
         .of_kind::<MeshRateLimit>()
         .iter()
-        .filter(|policy| policy.target.kind == TargetKind::MeshHTTPRoute);
-    let for_routes = for_routes.map(|policy| {
-        let layers = common.iter().copied();
-        layers.chain(Layer::all(policy, &policy.to)).collect()
-    });
+        .filter(|policy| policy.target.kind == TargetKind::MeshHTTPRoute)
+        .map(|policy| {
+            let layers = common.iter().copied();
+            layers.chain(Layer::all(policy, &policy.to)).collect()
+        });
     let all = [common.clone()].into_iter().chain(for_routes);
     // The routes report invalid limits.
     all.filter_map(|layers| requests(&Limits::new(layers)?, "", &mut Diagnostics::default()))

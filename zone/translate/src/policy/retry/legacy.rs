@@ -139,11 +139,10 @@ fn http_conditions(http: &Http) -> Vec<String> {
 /// the conditions for unsent requests are always added.
 fn for_grpc(sections: &[&Grpc], sources: Vec<Source>) -> Option<ir::Retry> {
     let grpc_conditions = |grpc: &&Grpc| {
-        let conditions = grpc
+        let conditions: Vec<_> = grpc
             .retry_on
             .iter()
-            .filter_map(|on| grpc::RetryOn::try_from(*on).ok());
-        let conditions: Vec<_> = conditions
+            .filter_map(|on| grpc::RetryOn::try_from(*on).ok())
             .map(|on| to_kebab_case(on.as_str_name()))
             .collect();
         (!conditions.is_empty()).then_some(conditions)

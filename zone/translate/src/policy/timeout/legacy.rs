@@ -44,11 +44,14 @@ impl Timeouts {
     }
 
     fn resolve(policies: &[&Policy<Timeout>], fallback: Conf, protocol: Protocol) -> Self {
-        let layers = policies.iter().filter_map(|policy| {
-            let conf = policy.spec.conf?;
-            Some((conf, Some(ResourceRef::from_key::<Timeout>(&policy.key))))
-        });
-        let mut layers: Vec<_> = layers.chain([(fallback, None)]).collect();
+        let mut layers: Vec<_> = policies
+            .iter()
+            .filter_map(|policy| {
+                let conf = policy.spec.conf?;
+                Some((conf, Some(ResourceRef::from_key::<Timeout>(&policy.key))))
+            })
+            .chain([(fallback, None)])
+            .collect();
         // The `grpc` section applies only to gRPC.
         if protocol != Protocol::Grpc {
             for (conf, _) in &mut layers {

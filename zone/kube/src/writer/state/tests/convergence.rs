@@ -220,8 +220,8 @@ impl Model {
             let is_valid = keys.iter().all(|key| self.is_acceptable(key, &keys));
             let changes = keys
                 .iter()
-                .map(|key| (key.clone(), Some(self.document(key))));
-            let changes = changes.collect();
+                .map(|key| (key.clone(), Some(self.document(key))))
+                .collect();
             match self.request(is_valid, |model| model.commit(changes)) {
                 Ok(()) => self.writer.on_written(&keys, self.store.revision),
                 Err(failure) => _ = self.writer.on_write_failed(&keys, failure, now),

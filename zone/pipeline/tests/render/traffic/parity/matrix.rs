@@ -54,13 +54,16 @@ fn find_default<'a>(defaults: &'a [String], start: &str) -> &'a str {
 fn table_has_every_default() {
     let table = Table::read();
     let defaults = documented_defaults();
-    let named = table.rows().flat_map(|row| &row.defaults);
-    let named = named.chain(table.not_compared.keys());
-    let named: Vec<_> = named.map(|start| find_default(&defaults, start)).collect();
-    let missing = defaults
+    let named: Vec<_> = table
+        .rows()
+        .flat_map(|row| &row.defaults)
+        .chain(table.not_compared.keys())
+        .map(|start| find_default(&defaults, start))
+        .collect();
+    let missing: Vec<_> = defaults
         .iter()
-        .filter(|name| !named.contains(&name.as_str()));
-    let missing: Vec<_> = missing.collect();
+        .filter(|name| !named.contains(&name.as_str()))
+        .collect();
     assert!(missing.is_empty(), "add to parity/table.yaml: {missing:#?}");
 }
 
@@ -93,12 +96,14 @@ fn cells(row: &Row) -> [String; 5] {
         Some(difference) => format!("Not available. {}", difference.reason),
     });
     let expected = &row.expect;
-    let checks = [
+    let checks: Vec<_> = [
         (!expected.requests.is_empty()).then_some("requests"),
         (!expected.config.is_empty() || expected.same_listeners).then_some("configuration"),
         (!expected.reports.is_empty()).then_some("status"),
-    ];
-    let checks: Vec<_> = checks.into_iter().flatten().collect();
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     assert!(!checks.is_empty(), "{} expects nothing", row.name);
     [row.name.clone(), first, second, third, checks.join(", ")]
 }
@@ -122,9 +127,10 @@ fn feature_matrix_is_up_to_date() {
             section.rows.iter().map(cells),
         ));
     }
-    let others = table.not_compared.iter();
-    let others =
-        others.map(|(start, reason)| [find_default(&defaults, start).to_owned(), reason.clone()]);
+    let others = table
+        .not_compared
+        .iter()
+        .map(|(start, reason)| [find_default(&defaults, start).to_owned(), reason.clone()]);
     blocks.push("## Defaults that are not compared".to_owned());
     blocks.push(reference_page::table(["Default", "Reason"], others));
     reference_page::check("feature-matrix.md", &blocks);

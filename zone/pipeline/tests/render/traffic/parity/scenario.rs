@@ -25,9 +25,11 @@ pub(super) struct TestCertificate {
 
 impl TestCertificate {
     pub(super) fn issue(network: &Network) -> Self {
-        let names = ["exact.test", "*.wildcard.test", "other.example"].map(str::to_owned);
-        let names = names.into_iter().chain(table_forms::further_hosts());
-        let names = names.map(|name| SanType::DnsName(name.try_into().unwrap()));
+        let names = ["exact.test", "*.wildcard.test", "other.example"]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(table_forms::further_hosts())
+            .map(|name| SanType::DnsName(name.try_into().unwrap()));
         let (certificate, key) = network.issue(names.collect());
         Self {
             chain: certificate.pem(),
@@ -267,8 +269,13 @@ impl Input {
     /// Returns the fields of a rule that hold its backends and filters.
     fn action(&self, route: &Route) -> String {
         let default = [Backend::default()];
-        let backends = route.backends.as_deref().unwrap_or(&default).iter();
-        let backends: Value = backends.map(|backend| self.backend(backend)).collect();
+        let backends: Value = route
+            .backends
+            .as_deref()
+            .unwrap_or(&default)
+            .iter()
+            .map(|backend| self.backend(backend))
+            .collect();
         let own_filters = route.filters.get(&self.api);
         let (field, filters) = match self.api {
             Api::MeshGatewayRoute => ("backends", own_filters),
