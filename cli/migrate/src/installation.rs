@@ -63,8 +63,8 @@ impl Installation {
             }
         }
         for document in torii.iter().filter(|document| !is_reported(document)) {
-            let zone = zone_of(document, true);
-            let zone = zone.map(|zone| torii_zones.get(zone).map_or(zone, String::as_str));
+            let zone = zone_of(document, true)
+                .map(|zone| torii_zones.get(zone).map_or(zone, String::as_str));
             installation.add(document, zone)?;
         }
         Ok(installation)

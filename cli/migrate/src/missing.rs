@@ -52,8 +52,11 @@ pub(super) fn report_omissions(
     stored: &StoredResources,
     report: &mut MigrationReport,
 ) {
-    let keys = documents.iter().map(|document| &document.key);
-    let keys: BTreeSet<_> = keys.chain(stored.keys()).collect();
+    let keys: BTreeSet<_> = documents
+        .iter()
+        .map(|document| &document.key)
+        .chain(stored.keys())
+        .collect();
     let gateways = keys.iter().filter(|key| key.kind.as_str() == "MeshGateway");
     let meshes_with_gateway: BTreeSet<_> = gateways.map(|key| &key.mesh).collect();
     let has_omitted_kinds = documents.iter().any(|document| {
@@ -108,8 +111,11 @@ fn report_lost_labels(
     resources: &[ImportedResource],
     report: &mut MigrationReport,
 ) {
-    let unlabeled = documents.iter().filter(|document| document.lacks_labels());
-    let unlabeled: BTreeSet<_> = unlabeled.map(|document| &document.key).collect();
+    let unlabeled: BTreeSet<_> = documents
+        .iter()
+        .filter(|document| document.lacks_labels())
+        .map(|document| &document.key)
+        .collect();
     for resource in resources {
         let key = resource.key();
         let is_json = resource.parsed.kind.descriptor.is_json();
@@ -131,8 +137,10 @@ fn referenced_secrets(resource: &ImportedResource) -> Vec<String> {
         return secrets.into_keys().collect();
     }
     // `referenced_by` returns every string of a JSON spec. Only a MeshExternalService has these.
-    let sources = resource.spec()["tls"]["verification"].as_object();
-    let sources = sources.into_iter().flat_map(|sources| sources.values());
+    let sources = resource.spec()["tls"]["verification"]
+        .as_object()
+        .into_iter()
+        .flat_map(|sources| sources.values());
     let names = sources.filter_map(|source| source["secret"].as_str());
     names.map(str::to_owned).collect()
 }

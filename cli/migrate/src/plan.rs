@@ -167,8 +167,12 @@ impl<'a> ImportPlan<'a> {
     /// Removes the resources that the control plane rejects, given as pairs of a resource and a reason.
     /// Returns whether there were any.
     pub fn reject(&mut self, errors: impl Iterator<Item = (String, String)>) -> bool {
-        let keys = self.resources.iter().map(ImportedResource::key);
-        let keys: BTreeMap<_, _> = keys.map(|key| (key.to_string(), key)).collect();
+        let keys: BTreeMap<_, _> = self
+            .resources
+            .iter()
+            .map(ImportedResource::key)
+            .map(|key| (key.to_string(), key))
+            .collect();
         let mut invalid: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (resource, reason) in errors {
             if let Some(&key) = keys.get(&resource) {
@@ -209,8 +213,11 @@ impl<'a> ImportPlan<'a> {
 
     /// Returns the request body, or `None` if there is nothing to write.
     pub fn batch(&self) -> Option<String> {
-        let items = self.resources.iter().map(|resource| &resource.document);
-        let items: Vec<_> = items.collect();
+        let items: Vec<_> = self
+            .resources
+            .iter()
+            .map(|resource| &resource.document)
+            .collect();
         (!items.is_empty()).then(|| json!({ "items": items }).to_string())
     }
 
@@ -270,13 +277,18 @@ impl<'a> ImportPlan<'a> {
     }
 
     fn report_warnings(&mut self, warnings: &BTreeSet<String>) {
-        let keys = self.resources.iter().map(ImportedResource::key);
-        let keys = keys.chain(self.stored.keys());
-        let keys: BTreeMap<_, _> = keys.map(|key| (key.to_string(), key)).collect();
+        let keys: BTreeMap<_, _> = self
+            .resources
+            .iter()
+            .map(ImportedResource::key)
+            .chain(self.stored.keys())
+            .map(|key| (key.to_string(), key))
+            .collect();
         let no_resource = ResourceKey::new("", "", "");
         for warning in warnings {
-            let named = warning.split_once(": ");
-            let named = named.and_then(|(key, detail)| Some((*keys.get(key)?, detail)));
+            let named = warning
+                .split_once(": ")
+                .and_then(|(key, detail)| Some((*keys.get(key)?, detail)));
             let (key, detail) = named.unwrap_or((&no_resource, warning));
             let status = if detail.ends_with(UNKNOWN_FIELD) {
                 MigrationStatus::Unknown

@@ -247,8 +247,11 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             "start the control plane of zone {name}. To go back to Kuma, first run `torii global accept-kuma-zone {name}`"
         ),
         Stage::Held => {
-            let held = zones.iter().filter(|zone| zone.stage == Stage::Held);
-            let held: Vec<_> = held.map(|zone| zone.name.as_str()).collect();
+            let held: Vec<_> = zones
+                .iter()
+                .filter(|zone| zone.stage == Stage::Held)
+                .map(|zone| zone.name.as_str())
+                .collect();
             format!(
                 "once every Kuma zone is listed, run `torii global adopt-zone {} --from URL --accept`",
                 held.join(" ")

@@ -197,8 +197,9 @@ fn named_conditions(policy: &KumaDocument) -> Vec<Value> {
     let exact = |path: &str| json!({"path": {"value": path}});
     match policy.kind() {
         "MeshHTTPRoute" => {
-            let to = items(&spec["to"]).iter();
-            let to = to.filter(|to| to["targetRef"]["kind"] != "Mesh");
+            let to = items(&spec["to"])
+                .iter()
+                .filter(|to| to["targetRef"]["kind"] != "Mesh");
             to.flat_map(conditions).cloned().collect()
         }
         "TrafficRoute" => {
@@ -298,8 +299,11 @@ fn example_value(matcher: &Value) -> Result<Option<String>, String> {
         "Absent" | "ABSENT" => Ok(None),
         "Present" | "PRESENT" => Ok(Some(PLACEHOLDER.to_owned())),
         "RegularExpression" | "REGEX" => {
-            let example = regex_syntax::parse(value).ok().as_ref().and_then(example);
-            let example = example.ok_or_else(|| format!("found no text that matches {value:?}"));
+            let example = regex_syntax::parse(value)
+                .ok()
+                .as_ref()
+                .and_then(example)
+                .ok_or_else(|| format!("found no text that matches {value:?}"));
             example.map(Some)
         }
         _ => Ok(Some(value.to_owned())),

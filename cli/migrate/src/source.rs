@@ -58,18 +58,22 @@ impl KumaDocument {
             .unwrap_or(name);
         let display_name = labels.get(label::DISPLAY_NAME).map(String::as_str);
         let hashed = split_hash(name);
-        let original_name = hashed.map(|(prefix, _)| display_name.unwrap_or(prefix));
-        let original_name = original_name.filter(|original| *original != name);
-        let mesh = value["mesh"].as_str();
-        let mesh = mesh.or_else(|| labels.get(label::MESH).map(String::as_str));
+        let original_name = hashed
+            .map(|(prefix, _)| display_name.unwrap_or(prefix))
+            .filter(|original| *original != name);
+        let mesh = value["mesh"]
+            .as_str()
+            .or_else(|| labels.get(label::MESH).map(String::as_str));
         let mesh = match registry::by_name(kind).map(|kind| kind.descriptor.scope) {
             Some(Scope::Mesh) if foreign_group.is_none() => mesh.unwrap_or("default"),
             Some(Scope::Global) => "",
             _ => mesh.unwrap_or_default(),
         };
         let namespace = labels.get(label::NAMESPACE).map(String::as_str);
-        let created = ["creationTime", "creationTimestamp"].map(|field| text(&metadata[field]));
-        let created = created.into_iter().find_map(|time| time.parse().ok());
+        let created = ["creationTime", "creationTimestamp"]
+            .map(|field| text(&metadata[field]))
+            .into_iter()
+            .find_map(|time| time.parse().ok());
         Self {
             location,
             key: ResourceKey::new(kind, mesh, original_name.unwrap_or(name)),

@@ -62,8 +62,9 @@ pub fn refusal_reasons(documents: &[KumaDocument], zone: &str) -> Vec<String> {
     });
     let mut meshes: BTreeSet<_> = redirected.map(|proxy| proxy.key.mesh.as_str()).collect();
     let has_no_table = |mesh: &&KumaDocument| mesh.spec()["meshServices"]["mode"] == "Exclusive";
-    let covered = of_kind("Mesh").filter(has_no_table);
-    let covered = covered.map(|mesh| mesh.key.name.as_str());
+    let covered = of_kind("Mesh")
+        .filter(has_no_table)
+        .map(|mesh| mesh.key.name.as_str());
     for mesh in covered.chain(documents.iter().filter_map(vips::table_mesh)) {
         meshes.remove(mesh);
     }
@@ -164,15 +165,17 @@ fn redirected(proxy: &ImportedResource, metadata: &Value) -> Option<Value> {
 /// They get the redirect ports of the imported ones, and lose the outbounds that Kuma generates for
 /// pods, in place of which Torii routes the [`cluster_services`].
 pub fn adjust_copies(copies: &mut [KumaDocument], zone: &str, imported: &[Value]) {
-    let dataplanes = imported.iter().filter_map(|resource| {
-        let key = ResourceKey::new(
-            "Dataplane",
-            text(&resource["mesh"]),
-            text(&resource["name"]),
-        );
-        Some((key, resource["networking"].get("transparentProxying")?))
-    });
-    let dataplanes: BTreeMap<_, _> = dataplanes.collect();
+    let dataplanes: BTreeMap<_, _> = imported
+        .iter()
+        .filter_map(|resource| {
+            let key = ResourceKey::new(
+                "Dataplane",
+                text(&resource["mesh"]),
+                text(&resource["name"]),
+            );
+            Some((key, resource["networking"].get("transparentProxying")?))
+        })
+        .collect();
     let mut kinds = imported.iter().map(|resource| &resource["type"]);
     let is_cluster = kinds.any(|kind| kind == KubernetesService::DESCRIPTOR.name);
     for copy in copies {
@@ -194,10 +197,11 @@ pub(super) fn report_namesakes(
     resources: &[ImportedResource],
     report: &mut MigrationReport,
 ) {
-    let remote = documents
+    let remote: BTreeSet<_> = documents
         .iter()
-        .filter(|document| document.kind() == "MeshService" && document.is_copy());
-    let remote: BTreeSet<_> = remote.map(|document| &document.key).collect();
+        .filter(|document| document.kind() == "MeshService" && document.is_copy())
+        .map(|document| &document.key)
+        .collect();
     for resource in resources
         .iter()
         .filter(|resource| remote.contains(resource.key()))

@@ -93,12 +93,14 @@ fn import_with_current(
     };
     let report = plan.into_report(&preview, current.as_deref());
     let table = report.render(false);
-    let rows = report.rows().flat_map(|row| {
-        row.names
-            .iter()
-            .map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
-    });
-    let rows = rows.collect();
+    let rows = report
+        .rows()
+        .flat_map(|row| {
+            row.names
+                .iter()
+                .map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
+        })
+        .collect();
     Imported { batch, rows, table }
 }
 

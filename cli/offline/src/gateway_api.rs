@@ -49,12 +49,13 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
     let gateways = resources
         .iter()
         .filter(|resource| resource.key.kind.as_str() == Gateway::DESCRIPTOR.name);
-    let generated = gateways.filter_map(|gateway| {
-        let name = SourceMeta::of(gateway).name;
-        let mesh = gateway.label(common::MESH).unwrap_or("default");
-        (!served.contains_key(&name)).then(|| Arc::new(proxy(&name, mesh, zone)))
-    });
-    let generated: Vec<_> = generated.collect();
+    let generated: Vec<_> = gateways
+        .filter_map(|gateway| {
+            let name = SourceMeta::of(gateway).name;
+            let mesh = gateway.label(common::MESH).unwrap_or("default");
+            (!served.contains_key(&name)).then(|| Arc::new(proxy(&name, mesh, zone)))
+        })
+        .collect();
     resources.extend(generated);
 }
 
@@ -113,8 +114,9 @@ pub(super) fn problems(index: &Index) -> Vec<Diagnostic> {
 /// Returns a warning for each Service that routes use, and that is not among `resources`.
 pub(super) fn assumed_services(index: &Index, resources: &[Arc<Resource>]) -> Vec<Diagnostic> {
     let gateways = index.api_gateways().values();
-    let used = gateways.flat_map(|gateway| gateway.services.values());
-    let used = used.map(|service| &service.source.resource);
+    let used = gateways
+        .flat_map(|gateway| gateway.services.values())
+        .map(|service| &service.source.resource);
     let services = used.filter(|key| key.kind == BackendService::DESCRIPTOR.name);
     let mut missing: BTreeSet<_> = services.map(ResourceRef::key).collect();
     for resource in resources {
@@ -135,8 +137,9 @@ fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {
     let tags = [
         ("kuma.io/service", service_name(gateway)),
         (GATEWAY_TAG, gateway.to_string()),
-    ];
-    let tags = tags.into_iter().map(|(key, value)| (key.to_owned(), value));
+    ]
+    .into_iter()
+    .map(|(key, value)| (key.to_owned(), value));
     builtin_proxy(mesh, &gateway.resource_name(), tags, zone)
 }
 

@@ -81,8 +81,12 @@ impl Gateways {
                     .as_ref()
                     .is_none_or(|selected| selected == name)
         };
-        let found = self.by_name.iter().filter(|(name, _)| is_selected(name));
-        let found = found.map(|(name, entry)| (name.clone(), entry)).collect();
+        let found = self
+            .by_name
+            .iter()
+            .filter(|(name, _)| is_selected(name))
+            .map(|(name, entry)| (name.clone(), entry))
+            .collect();
         let translated = |(gateway, _): &&(ir::Gateway, _)| gateway.clone();
         let (gateway, observed) =
             torii_explain::select_translated(found, translated, selector, request)?;
@@ -99,14 +103,19 @@ impl Gateways {
 
 /// Returns a proxy with the tags of the first selector of a MeshGateway that can match in `zone`.
 fn proxy_for(gateway: &Resource, zone: Option<&str>) -> Option<Resource> {
-    let selectors = gateway.decode::<MeshGateway>().ok()?.selectors.into_iter();
-    let mut selectors = selectors.map(|selector| selector.r#match);
-    let tags = selectors.find(|tags| {
-        let pair = tags.get(label::ZONE).zip(zone);
-        pair.is_none_or(|(selected, zone)| selected == "*" || selected == zone)
-    })?;
-    let tags = tags.into_iter();
-    let tags = tags.map(|(key, value)| (key, value.replace('*', "any")));
+    let mut selectors = gateway
+        .decode::<MeshGateway>()
+        .ok()?
+        .selectors
+        .into_iter()
+        .map(|selector| selector.r#match);
+    let tags = selectors
+        .find(|tags| {
+            let pair = tags.get(label::ZONE).zip(zone);
+            pair.is_none_or(|(selected, zone)| selected == "*" || selected == zone)
+        })?
+        .into_iter()
+        .map(|(key, value)| (key, value.replace('*', "any")));
     let name = format!("{}-generated", gateway.key.name);
     Some(gateway_api::builtin_proxy(
         &gateway.key.mesh,

@@ -90,8 +90,9 @@ impl GlobalAdminToken {
             data_dir: self.data_dir,
             ..GlobalFlags::default()
         };
-        let config = flags.resolve();
-        let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
+        let config = flags
+            .resolve()
+            .map_err(|error| Failure::Usage(error.to_string()))?;
         self.options
             .issue(&config.data_dir, initial_context::GLOBAL, terminal)
             .await
@@ -105,8 +106,9 @@ impl ZoneAdminToken {
             data_dir: self.data_dir,
             ..ZoneFlags::default()
         };
-        let config = flags.resolve();
-        let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
+        let config = flags
+            .resolve()
+            .map_err(|error| Failure::Usage(error.to_string()))?;
         let name = initial_context::zone_name(&config.name);
         self.options.issue(&config.data_dir, name, terminal).await
     }
@@ -120,8 +122,9 @@ impl TokenOptions {
         default_name: &str,
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
-        let response = admin_socket::request_token(data_dir, &self.valid_for.to_go()).await;
-        let response = response.map_err(|error| socket_error(data_dir, &error))?;
+        let response = admin_socket::request_token(data_dir, &self.valid_for.to_go())
+            .await
+            .map_err(|error| socket_error(data_dir, &error))?;
         if !response.error.is_empty() {
             return Err(Failure::Other(response.error));
         }

@@ -101,8 +101,9 @@ fn render_kinds(kinds: &[&Descriptor]) -> String {
 fn render_fields(argument: &str) -> Result<String, Failure> {
     let mut names = argument.split('.');
     let kind = kind_arg::find(names.next().unwrap_or_default())?;
-    let root = registry::by_name(kind.name).map(schema::document);
-    let root = root.unwrap_or_default();
+    let root = registry::by_name(kind.name)
+        .map(schema::document)
+        .unwrap_or_default();
     let mut fields = schema::fields(&root);
     let mut selected: Option<Field> = None;
     for name in names.filter(|name| *name != "*") {

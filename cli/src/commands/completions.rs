@@ -87,8 +87,11 @@ impl Completions {
         // A missing context file means that there are no contexts to complete.
         let file = ContextFile::load(&ConnectionFlags::from_env().path()).unwrap_or_default();
         // clap requires `'static` strings. Leaking them is harmless because the process exits soon.
-        let contexts = file.contexts.into_keys().map(|name| &*name.leak());
-        let contexts: Vec<&'static str> = contexts.collect();
+        let contexts: Vec<&'static str> = file
+            .contexts
+            .into_keys()
+            .map(|name| &*name.leak())
+            .collect();
         print(&generate_script(self.shell, &contexts, self.all))?;
         Ok(Exit::Success)
     }

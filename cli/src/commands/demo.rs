@@ -80,8 +80,7 @@ impl SharedProgress {
 
 impl Demo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let signals = StopSignals::listen();
-        let mut signals = signals.map_err(|error| {
+        let mut signals = StopSignals::listen().map_err(|error| {
             Failure::Other(format!("failed to install signal handlers: {error}"))
         })?;
         let progress = SharedProgress(Arc::new(Mutex::new(Progress::new(terminal))));

@@ -141,8 +141,11 @@ async fn zones_with_keys(
 }
 
 fn zone_selection(resource: &Value) -> ZoneSelection {
-    let labels = resource.get("labels").and_then(Value::as_object);
-    let labels = labels.into_iter().flatten();
+    let labels = resource
+        .get("labels")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
     let texts = labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
     ZoneSelection::from_labels(&texts.collect())
 }

@@ -111,8 +111,12 @@ impl Explain {
                     .to_owned(),
             ));
         }
-        let proxy = self.from.as_ref().or(self.proxy.as_ref());
-        let proxy = proxy.map(|name| self.proxy_id(name)).transpose()?;
+        let proxy = self
+            .from
+            .as_ref()
+            .or(self.proxy.as_ref())
+            .map(|name| self.proxy_id(name))
+            .transpose()?;
         let evaluator = match self.read_manifests(terminal)? {
             Some(manifests) => Evaluator::Files(manifests, self.zone.clone()),
             None => Evaluator::ControlPlane(connect(&self.connection, terminal)?),

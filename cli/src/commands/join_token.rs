@@ -61,10 +61,13 @@ pub(super) struct JoinToken {
 impl JoinToken {
     /// Parses what the command has printed. The error does not contain the text.
     pub(super) fn parse(text: &str) -> Result<Self, Failure> {
-        let json = text.trim().strip_prefix(PREFIX);
-        let json = json.and_then(|encoded| URL_SAFE_NO_PAD.decode(encoded).ok());
-        let token = json.and_then(|json| serde_json::from_slice::<Self>(&json).ok());
-        let token = token.filter(|token| !token.ca.is_empty() && !token.addresses.is_empty());
+        let json = text
+            .trim()
+            .strip_prefix(PREFIX)
+            .and_then(|encoded| URL_SAFE_NO_PAD.decode(encoded).ok());
+        let token = json
+            .and_then(|json| serde_json::from_slice::<Self>(&json).ok())
+            .filter(|token| !token.ca.is_empty() && !token.addresses.is_empty());
         token.ok_or_else(|| {
             Failure::Usage(
                 "the join token is incomplete or is not one: copy the whole output of `torii generate join-token`"

@@ -332,8 +332,9 @@ mod tests {
                 "two.yaml",
                 "type: Mush\nname: b\n---\ntype: Zone\nname: c\nenable: 1\n",
             ),
-        ]);
-        let error = error.unwrap_err().to_string();
+        ])
+        .unwrap_err()
+        .to_string();
         let lines: Vec<_> = error.lines().collect();
         assert_eq!(lines.len(), 3, "{error}");
         assert!(lines[0].starts_with("one.yaml, line 3: "), "{error}");

@@ -152,12 +152,13 @@ impl Migrate {
         let compared = options.zones().map(|rename| (rename, plan.resources()));
         let mut report = plan.into_report(&preview, current.as_deref());
         if let Some(((rename, imported), global)) = compared.zip(global.as_ref()) {
-            let findings = Box::pin(self.compare(global, rename, imported, terminal));
-            let findings = findings.await.map_err(|failure| {
-                Failure::Other(format!(
-                    "nothing was written, because the proxies could not be compared: {failure}"
-                ))
-            })?;
+            let findings = Box::pin(self.compare(global, rename, imported, terminal))
+                .await
+                .map_err(|failure| {
+                    Failure::Other(format!(
+                        "nothing was written, because the proxies could not be compared: {failure}"
+                    ))
+                })?;
             findings.add_to(&mut report);
         }
         if self.output == OutputFormat::Table {
@@ -318,8 +319,8 @@ fn read_exports(
             check_version(version)
                 .map_err(|reason| Failure::Other(format!("{}: {reason}", file.name)))?;
         }
-        let parsed = parse_export(&file.name, &file.text, system_namespace);
-        let parsed = parsed.map_err(|error| Failure::Other(error.to_string()))?;
+        let parsed = parse_export(&file.name, &file.text, system_namespace)
+            .map_err(|error| Failure::Other(error.to_string()))?;
         if parsed.is_empty() {
             warn(manifests::SkippedPath::empty(&file.name));
         }

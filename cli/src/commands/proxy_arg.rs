@@ -14,8 +14,8 @@ pub(super) fn parse(text: &str) -> Result<ProxyId, String> {
 /// # Errors
 /// Fails if the text is malformed or names another mesh.
 pub(super) fn resolve(text: &str, mesh: Option<&str>) -> Result<ProxyId, Failure> {
-    let id = parse_in(text, mesh.unwrap_or("default"));
-    let id = id.map_err(|error| Failure::Usage(format!("invalid proxy '{text}': {error}")))?;
+    let id = parse_in(text, mesh.unwrap_or("default"))
+        .map_err(|error| Failure::Usage(format!("invalid proxy '{text}': {error}")))?;
     match mesh.filter(|mesh| *mesh != id.mesh) {
         Some(mesh) => Err(Failure::Usage(format!(
             "proxy {id} is not in mesh {mesh}; remove --mesh"

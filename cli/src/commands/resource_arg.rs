@@ -214,8 +214,7 @@ mod tests {
             kind: kind.to_owned(),
             name: name.map(str::to_owned),
         };
-        let found = resource.find(&scope(None));
-        let found = found.map(|(_, key)| key.to_string());
+        let found = resource.find(&scope(None)).map(|(_, key)| key.to_string());
         found.map_err(|failure| failure.exit().code())
     }
 
@@ -232,10 +231,11 @@ mod tests {
             let mut words = line.split(' ').map(str::to_owned);
             let kind = words.next().unwrap();
             let name = words.next();
-            let keys =
-                ResourceArg { kind, name }.find_all(&words.collect::<Vec<_>>(), &scope(None));
-            let keys = keys.map(|keys| keys.iter().map(ToString::to_string).collect::<Vec<_>>());
-            let keys = keys.ok().map(|keys| keys.join(", "));
+            let keys = ResourceArg { kind, name }
+                .find_all(&words.collect::<Vec<_>>(), &scope(None))
+                .map(|keys| keys.iter().map(ToString::to_string).collect::<Vec<_>>())
+                .ok()
+                .map(|keys| keys.join(", "));
             assert_eq!(keys.as_deref(), expected, "{line}");
         }
     }

@@ -209,8 +209,9 @@ fn default_name(all: &[RolloutStatus], command: Option<RolloutCommand>) -> Resul
         (several, Some(command)) => {
             let names = several
                 .iter()
-                .map(|rollout| format!("{} ({})", rollout.name, rollout.phase));
-            let names = names.collect::<Vec<_>>().join(", ");
+                .map(|rollout| format!("{} ({})", rollout.name, rollout.phase))
+                .collect::<Vec<_>>()
+                .join(", ");
             return Err(Failure::Usage(format!(
                 "name the rollout to {command}: {names}"
             )));

@@ -153,8 +153,9 @@ impl Run {
             print(&site.printed()?)?;
             return Ok(Exit::Success);
         }
-        let source = site.map(|site| Source::Site(Box::new(site)));
-        let source = source.or_else(|| self.file.clone().map(Source::Files));
+        let source = site
+            .map(|site| Source::Site(Box::new(site)))
+            .or_else(|| self.file.clone().map(Source::Files));
         let mut signals = StopSignals::listen().map_err(|error| {
             Failure::Other(format!("failed to install signal handlers: {error}"))
         })?;
@@ -278,8 +279,10 @@ impl Run {
 
     /// Returns the join token. Its file may have been deleted once the host has joined.
     fn read_join_token(&self, has_joined: bool) -> Result<Option<JoinToken>, Failure> {
-        let file = self.join_token_file.as_ref();
-        let file = file.filter(|file| file.exists() || !has_joined);
+        let file = self
+            .join_token_file
+            .as_ref()
+            .filter(|file| file.exists() || !has_joined);
         let text = file.map(|file| manifests::read(file)).transpose()?;
         let text = text.as_ref().or(self.join_token.as_ref());
         text.map(|text| JoinToken::parse(text)).transpose()

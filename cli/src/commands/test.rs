@@ -94,19 +94,21 @@ impl RunTests {
         }
 
         let mut untested = gateways.rules();
-        let results = tests.into_iter().map(|(file, line, test)| {
-            let evaluated = gateways.evaluate(&test.selector(), &test.request.to_request());
-            if let Some(rule) = evaluated
-                .as_ref()
-                .ok()
-                .and_then(|evaluation| evaluation.rule.as_ref())
-            {
-                untested.remove(rule);
-            }
-            let mismatches = check::mismatches(&test.expect, evaluated);
-            TestResult::new(test.title(), file, line, mismatches)
-        });
-        let results = results.collect();
+        let results = tests
+            .into_iter()
+            .map(|(file, line, test)| {
+                let evaluated = gateways.evaluate(&test.selector(), &test.request.to_request());
+                if let Some(rule) = evaluated
+                    .as_ref()
+                    .ok()
+                    .and_then(|evaluation| evaluation.rule.as_ref())
+                {
+                    untested.remove(rule);
+                }
+                let mismatches = check::mismatches(&test.expect, evaluated);
+                TestResult::new(test.title(), file, line, mismatches)
+            })
+            .collect();
         let report = Report::new(results, untested.into_iter().map(UntestedRule::new));
 
         if let Some(path) = &self.junit {

@@ -84,8 +84,8 @@ impl Translate {
         let proxy = match (self.proxy, self.gateway.unwrap_or_default()) {
             (Some(proxy), _) => proxy,
             (None, name) => {
-                let gateway = NamespacedName::parse(&name);
-                let gateway = gateway.unwrap_or_else(|| NamespacedName::new("default", &name));
+                let gateway = NamespacedName::parse(&name)
+                    .unwrap_or_else(|| NamespacedName::new("default", &name));
                 torii_offline::gateway_proxy(documents, &gateway, zone)?
             }
         };

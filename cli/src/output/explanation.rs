@@ -202,8 +202,11 @@ impl ExplanationWriter {
     fn endpoints(&mut self, backends: &[BackendTrace], include: fn(&EndpointTrace) -> bool) {
         let color = self.color;
         let lines = backends.iter().flat_map(|trace| {
-            let listed = trace.addresses.iter().filter(|address| include(address));
-            let mut listed: Vec<_> = listed.collect();
+            let mut listed: Vec<_> = trace
+                .addresses
+                .iter()
+                .filter(|address| include(address))
+                .collect();
             listed.sort_by_key(|endpoint| endpoint.answers != Some(false));
             let more = listed.len().saturating_sub(MAX_ENDPOINTS);
             let more = (more > 0).then(|| format!("{:9}and {more} more", ""));

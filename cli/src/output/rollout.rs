@@ -67,9 +67,10 @@ fn with_causes(parts: &[&str]) -> String {
 
 /// Renders a rollout with its stages, its zones and their evidence.
 pub(crate) fn render(rollout: &RolloutStatus, color: bool) -> String {
-    let resources = rollout.resources.iter();
-    let resources =
-        resources.map(|change| format!("{} {}", change.resource, change.outcome.as_str()));
+    let resources = rollout
+        .resources
+        .iter()
+        .map(|change| format!("{} {}", change.resource, change.outcome.as_str()));
     let zones = || rollout.zones.iter();
     let causes = zones().filter(|zone| !zone.message.is_empty() || !zone.detail.is_empty());
     let alarms = zones().flat_map(|zone| {

@@ -252,19 +252,21 @@ fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
         row.iter().map(|entry| entry.state).max()
     });
     for row in rows {
-        let cells = zones.iter().map(|zone| {
-            let entry = row.iter().find(|entry| entry.zone == *zone);
-            let style = entry.map(|entry| match entry.state {
-                HostnameState::Healthy => TextStyle::Good,
-                HostnameState::Unhealthy => TextStyle::Bad,
-                _ => TextStyle::Warning,
-            });
-            (
-                entry.map(HostnameInZone::summary).unwrap_or_default(),
-                style,
-            )
-        });
-        let cells: Vec<_> = cells.collect();
+        let cells: Vec<_> = zones
+            .iter()
+            .map(|zone| {
+                let entry = row.iter().find(|entry| entry.zone == *zone);
+                let style = entry.map(|entry| match entry.state {
+                    HostnameState::Healthy => TextStyle::Good,
+                    HostnameState::Unhealthy => TextStyle::Bad,
+                    _ => TextStyle::Warning,
+                });
+                (
+                    entry.map(HostnameInZone::summary).unwrap_or_default(),
+                    style,
+                )
+            })
+            .collect();
         let cells = cells.iter().map(|(text, style)| (text.as_str(), *style));
         table.row([(&*row[0].hostname, None)].into_iter().chain(cells));
     }

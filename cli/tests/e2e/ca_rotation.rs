@@ -29,8 +29,9 @@ async fn can_connect(deployment: &LocalDeployment, node: usize, ca: &str) -> boo
         token: None,
         warnings: Vec::new(),
         origin: None,
-    });
-    let client = client.unwrap().with_retry_timeout(Duration::ZERO);
+    })
+    .unwrap()
+    .with_retry_timeout(Duration::ZERO);
     // The client has no token, so a rejection proves that the TLS handshake succeeded.
     matches!(client.status().await, Err(ClientError::Rejected(_)))
 }
@@ -38,8 +39,9 @@ async fn can_connect(deployment: &LocalDeployment, node: usize, ca: &str) -> boo
 /// Returns whether the first node's peer port accepts a member certificate forged with the key of
 /// `ca`.
 async fn accepts_peer_certificate(deployment: &LocalDeployment, ca: &Ca, trusted: &str) -> bool {
-    let issued = ca.issue("global-2", ["global-2"], HOUR, torii_runtime::clock::now());
-    let issued = issued.unwrap();
+    let issued = ca
+        .issue("global-2", ["global-2"], HOUR, torii_runtime::clock::now())
+        .unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(trusted))
         .identity(Identity::from_pem(issued.certificate_pem, issued.key_pem))

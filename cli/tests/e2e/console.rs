@@ -74,8 +74,11 @@ impl Browser {
     }
 
     fn post(&self, path: &str, fields: &[(&str, &str)]) -> RequestBuilder {
-        let fields = fields.iter().copied().chain([("csrf", &*self.csrf)]);
-        let fields = fields.map(|(name, value)| format!("{name}={}", encode_segment(value)));
+        let fields = fields
+            .iter()
+            .copied()
+            .chain([("csrf", &*self.csrf)])
+            .map(|(name, value)| format!("{name}={}", encode_segment(value)));
         let request = self.client.post(format!("{}{path}", self.origin));
         request
             .header("cookie", &self.cookie)
@@ -105,8 +108,9 @@ async fn start() -> LocalDeployment {
         global_arguments: vec!["--http".to_owned()],
         zone_arguments: vec!["--http".to_owned()],
         ..without_envoy().nodes(1).zones(&["east"])
-    });
-    let deployment = deployment.await.unwrap();
+    })
+    .await
+    .unwrap();
     let resources = [torii_local::kuma::gateway(), torii_local::kuma::route()];
     deployment.apply(&resources.join("---\n")).await.unwrap();
     deployment
@@ -218,11 +222,14 @@ async fn pages_and_streams_need_session_and_link_works_once() {
 async fn writes_need_admin_csrf_token_and_same_origin() {
     let deployment = start().await;
     let client = deployment.client().unwrap();
-    let changed = client.apply(
-        torii_local::kuma::route_with_header("x-change", "one"),
-        |_, _| String::new(),
-    );
-    let changed = changed.await.unwrap().revision;
+    let changed = client
+        .apply(
+            torii_local::kuma::route_with_header("x-change", "one"),
+            |_, _| String::new(),
+        )
+        .await
+        .unwrap()
+        .revision;
     let reader = Browser::logged_in(&deployment, "jo", "readers").await;
     let mut admin = Browser::logged_in(&deployment, "kim", "mesh-system:admin").await;
     let text = torii_local::kuma::route_with_header("x-change", "two");
@@ -400,8 +407,10 @@ async fn streams_follow_writes_until_token_is_revoked() {
 
     // Another user's session lasts until its browser logs in again.
     other.page("/gui").await;
-    let link = deployment.torii(&["console", "--no-browser"], "").await;
-    let link = link.unwrap();
+    let link = deployment
+        .torii(&["console", "--no-browser"], "")
+        .await
+        .unwrap();
     let code = ("code", link.trim().split_once('#').unwrap().1);
     other.log_in(code).await;
     read_until(&mut other_stream, "event: ended").await;

@@ -145,8 +145,11 @@ impl MultiZoneFixture {
     /// zone east has acknowledged any resulting change.
     async fn wait_for_north_disconnected(&self) {
         wait_until("zone north is disconnected", DEADLINE, || async {
-            let status = self.deployment.status().await;
-            let status = status.map_err(|error| error.to_string())?;
+            let status = self
+                .deployment
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
             let zone = |name| status.zones.iter().find(|zone| zone.name == name).unwrap();
             let north = zone("north");
             let east = zone("east");

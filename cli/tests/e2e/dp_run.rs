@@ -35,8 +35,9 @@ async fn run_client(url: String) {
     let probe = HttpProbe::new();
     let mut late = 0;
     while late < LATE_REQUESTS {
-        let response = probe.get(&url, HOST).await;
-        let response = response
+        let response = probe
+            .get(&url, HOST)
+            .await
             .unwrap_or_else(|error| panic!("request failed after {late} late requests: {error}"));
         assert_eq!(
             response.status, 200,
@@ -96,8 +97,8 @@ async fn gateway_shutdown_interrupts_no_requests() {
     wait_until("the slow requests are in flight", DEADLINE, || async {
         let stats = deployment
             .envoy_admin(ZONE, "/stats?filter=upstream_rq_active")
-            .await;
-        let stats = stats.map_err(|error| error.to_string())?;
+            .await
+            .map_err(|error| error.to_string())?;
         let in_flight = stats.lines().any(|line| {
             let count = line
                 .rsplit_once(": ")
@@ -230,8 +231,9 @@ async fn running_gateway_follows_zone_that_lost_its_disk() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn agent_uses_no_huge_pages_and_few_threads_and_envoy_may_use_huge_pages() {
-    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&[ZONE]));
-    let deployment = deployment.await.unwrap();
+    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&[ZONE]))
+        .await
+        .unwrap();
     let gateway = deployment.gateway(ZONE).unwrap();
     // Tokio takes this variable in place of the number of cores.
     gateway.set_variable("TOKIO_WORKER_THREADS", Some("64"));

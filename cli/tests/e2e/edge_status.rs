@@ -175,8 +175,10 @@ async fn global_policies_are_enforced_when_the_wait_ends_and_without_the_global(
             "-n",
             "kuma-demo",
         ];
-        let output = deployment.torii_in("east", &describe, "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii_in("east", &describe, "")
+            .await
+            .map_err(|error| error.to_string())?;
         output
             .contains("Programmed=True")
             .then_some(())

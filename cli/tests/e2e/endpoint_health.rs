@@ -165,13 +165,16 @@ async fn wait_for_status(
         DEADLINE,
         || async {
             for _ in 0..3 {
-                let client = TcpStream::connect((address, TCP_SERVICES[0].1)).await;
-                let mut client = client.map_err(|error| error.to_string())?;
+                let mut client = TcpStream::connect((address, TCP_SERVICES[0].1))
+                    .await
+                    .map_err(|error| error.to_string())?;
                 // Wait for the gateway or the server to close the connection.
                 let _ = client.read(&mut [0; 16]).await;
             }
-            let output = deployment.torii(command, "").await;
-            let output = output.map_err(|error| error.to_string())?;
+            let output = deployment
+                .torii(command, "")
+                .await
+                .map_err(|error| error.to_string())?;
             if matches(&output) {
                 Ok(output)
             } else {
@@ -258,8 +261,10 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     // No further connections are made. Once the other service is reported, a load report has been
     // processed.
     wait_until("a load report is processed", DEADLINE, || async {
-        let output = deployment.torii(&["status"], "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_expected =
             output.contains("is failing health checks") && !output.contains("is unreachable");
         if is_expected { Ok(()) } else { Err(output) }
@@ -337,8 +342,10 @@ async fn dead_external_name_service_and_host_are_reported() {
     let url = format!("http://{address}:8090/");
     wait_until("status names the Service", DEADLINE, || async {
         deployment.probe().get(&url, None).await?;
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_named = ["partner", "localhost_host_7"].iter().all(|name| {
             let mut lines = status.lines();
             lines.any(|line| line.contains(name) && line.contains("unreachable"))

@@ -43,8 +43,9 @@ pub(crate) async fn stop_deployment(deployment: LocalDeployment, runner: Example
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs curl"]
 async fn rest_api_docs_examples_match_output() {
-    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
-    let deployment = deployment.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
+        .await
+        .unwrap();
     let mut runner = ExampleRunner::new(&deployment, Path::new("envoy"));
     runner.run_page("docs/reference/rest-api.md").await;
     stop_deployment(deployment, runner).await;
@@ -60,8 +61,10 @@ fn every_example_is_used_by_a_test() {
         .map(|file| std::fs::read_to_string(file).unwrap())
         .collect();
     // The commands in the top-level README and the tutorials are also run by a test.
-    let pages = crate::docs::TUTORIALS.map(|page| std::fs::read_to_string(root.join(page)));
-    let pages = pages.map(Result::unwrap).concat();
+    let pages = crate::docs::TUTORIALS
+        .map(|page| std::fs::read_to_string(root.join(page)))
+        .map(Result::unwrap)
+        .concat();
     for entry in std::fs::read_dir(root.join("deploy/examples")).unwrap() {
         let entry = entry.unwrap();
         if !entry.path().is_dir() {

@@ -219,8 +219,11 @@ async fn rollouts_and_route_changes_lose_no_request() {
     fixture.set_service("a", &["7102", "7104"]).await;
     wait_until("status names the endpoint", DEADLINE, || async {
         let _ = get().await;
-        let status = fixture.deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = fixture
+            .deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_named = status.contains(":7104 of service a_ns_svc_80") && status.contains("1 of 2");
         is_named.then_some(()).ok_or(status)
     })

@@ -115,8 +115,10 @@ async fn wait_for_status(
 /// Returns the status and reason of a Gateway's `Programmed` or a route's `torii.io/Served`.
 fn verdict(change: &StatusChange) -> String {
     let status = change.status.clone().unwrap_or_default();
-    let served = status.parents.first();
-    let served = served.and_then(|parent| find(&parent.conditions, SERVED));
+    let served = status
+        .parents
+        .first()
+        .and_then(|parent| find(&parent.conditions, SERVED));
     let condition = served.or_else(|| find(&status.conditions, PROGRAMMED));
     condition.map_or_else(String::new, |condition| {
         format!("{:?} {}", condition.status, condition.reason)

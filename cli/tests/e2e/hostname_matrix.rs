@@ -126,11 +126,16 @@ async fn run_matrix() {
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
-    let default_hostnames = MESH_HOSTNAMES.iter().chain(&CROSS_MESH_HOSTNAMES);
-    let default_hostnames: Vec<_> = default_hostnames.copied().collect();
+    let default_hostnames: Vec<_> = MESH_HOSTNAMES
+        .iter()
+        .chain(&CROSS_MESH_HOSTNAMES)
+        .copied()
+        .collect();
     check_hostnames(&deployment, "default", CLIENTS[1], &default_hostnames).await;
-    let output = deployment.torii_in("east", &["get", "hostnames", "backend.mesh"], "");
-    let output = output.await.unwrap();
+    let output = deployment
+        .torii_in("east", &["get", "hostnames", "backend.mesh"], "")
+        .await
+        .unwrap();
     let unassigned = output.split("UNASSIGNED").nth(1).unwrap_or_default();
     assert!(unassigned.contains("conflicting"), "{output}");
     let hostnames_in = async |mesh| {

@@ -124,8 +124,9 @@ async fn lookup_vip(
         None => deployment.torii(&arguments, "").await,
     };
     let output: Value = serde_json::from_str(&output.map_err(|error| error.to_string())?).unwrap();
-    let address = output["names"][0]["addresses"][0].as_str();
-    let address = address.ok_or_else(|| format!("no VIP in {output}"))?;
+    let address = output["names"][0]["addresses"][0]
+        .as_str()
+        .ok_or_else(|| format!("no VIP in {output}"))?;
     Ok(address.parse().unwrap())
 }
 
@@ -173,8 +174,10 @@ async fn resolve(name: &str) -> Result<Ipv4Addr, String> {
     let mut response = [0; 512];
     let length = socket.recv(&mut response).await.unwrap();
     // Expect one answer record, whose last four bytes are the address.
-    let address = response[..length].last_chunk::<4>().copied();
-    let address = address.filter(|_| response[6..8] == [0, 1]);
+    let address = response[..length]
+        .last_chunk::<4>()
+        .copied()
+        .filter(|_| response[6..8] == [0, 1]);
     address
         .map(Ipv4Addr::from)
         .ok_or_else(|| "the response has no address".to_owned())

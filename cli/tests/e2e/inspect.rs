@@ -194,8 +194,11 @@ async fn global_forwards_queries_to_proxy_zone() {
 /// Removes the ECDS resources and the unused rate limit filters, which `torii translate` omits. It prints
 /// the contents of the slots in their filters.
 fn remove_rate_limit_filters(config: &mut Value) {
-    let extensions = config.as_object_mut().unwrap().remove("extensionConfigs");
-    let extensions = extensions.expect("the config should have ECDS resources");
+    let extensions = config
+        .as_object_mut()
+        .unwrap()
+        .remove("extensionConfigs")
+        .expect("the config should have ECDS resources");
     let http_filters_pointer = "/filterChains/0/filters/0/typedConfig/httpFilters";
     for listener in config["listeners"].as_object_mut().unwrap().values_mut() {
         let filters = listener.pointer_mut(http_filters_pointer).unwrap();

@@ -110,10 +110,11 @@ impl FakeZone {
             if request.response_nonce.is_empty() {
                 // The recording predates Torii's subscriptions to JSON kinds. The zone has none
                 // of those, so respond with an empty set.
-                let response = recorded.get(&request.type_url).cloned();
-                let response = response.unwrap_or_else(|| DeltaDiscoveryResponse {
-                    type_url: request.type_url.clone(),
-                    ..DeltaDiscoveryResponse::default()
+                let response = recorded.get(&request.type_url).cloned().unwrap_or_else(|| {
+                    DeltaDiscoveryResponse {
+                        type_url: request.type_url.clone(),
+                        ..DeltaDiscoveryResponse::default()
+                    }
                 });
                 assert!(
                     subscribed.insert(request.type_url.clone()),

@@ -45,8 +45,9 @@ async fn issue_token(recording: &[Value], deployment: &LocalDeployment) -> Strin
         .as_object()
         .unwrap()
         .iter()
-        .map(|(tag, value)| format!("{tag}={}", value.as_str().unwrap()));
-    let tags = tags.collect::<Vec<_>>().join(",");
+        .map(|(tag, value)| format!("{tag}={}", value.as_str().unwrap()))
+        .collect::<Vec<_>>()
+        .join(",");
     let generate = [
         "generate",
         "dataplane-token",

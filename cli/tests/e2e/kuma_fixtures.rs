@@ -48,8 +48,8 @@ fn grpc_events(step: &Value) -> Vec<Value> {
     }
     let descriptor = MESSAGES.get_message_by_name(text(step, "type")).unwrap();
     let event = |message: Value| {
-        let parsed = DynamicMessage::deserialize(descriptor.clone(), &message);
-        let parsed = parsed.unwrap_or_else(|error| panic!("{message}: {error}"));
+        let parsed = DynamicMessage::deserialize(descriptor.clone(), &message)
+            .unwrap_or_else(|error| panic!("{message}: {error}"));
         let raw = parsed.encode_to_vec();
         if let Some(wire) = step["wire"].as_str() {
             let hex: String = raw.iter().map(|byte| format!("{byte:02x}")).collect();

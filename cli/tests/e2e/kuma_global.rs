@@ -316,8 +316,8 @@ fn recorded_dataplanes(recording: &[Value]) -> BTreeMap<String, (Resource, KumaR
         .filter(|response| response.type_url == "Dataplane")
         .flat_map(|response| response.resources)
         .map(|resource| {
-            let body = KumaResource::decode(resource.resource.as_ref().unwrap().value.as_slice());
-            let body = body.unwrap();
+            let body =
+                KumaResource::decode(resource.resource.as_ref().unwrap().value.as_slice()).unwrap();
             let name = body.meta.as_ref().unwrap().labels["kuma.io/display-name"].clone();
             (name, (resource, body))
         })

@@ -231,8 +231,7 @@ async fn cross_mesh_listeners_are_reachable_by_names_of_both_products() {
             let response = curl(&format!("{KUMA_API}/meshes/shop/meshgateways"));
             let list: Value = serde_json::from_str(&response).unwrap_or_default();
             list["items"][0]["name"].as_str().map(str::to_owned).ok_or(response)
-        });
-        let kuma_name = kuma_name.await.unwrap();
+        }).await.unwrap();
         assert!(kuma_name.starts_with("gw-"), "{kuma_name}");
 
         install_kuma_rules(host);

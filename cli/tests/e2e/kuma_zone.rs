@@ -121,8 +121,11 @@ impl FakeKumaZone {
     ) -> Self {
         let (responses, outgoing) = mpsc::channel(1);
         let mut client = connect(deployment).await;
-        let requests = client.zone_to_global_sync(stream_request(outgoing)).await;
-        let mut requests = requests.unwrap().into_inner();
+        let mut requests = client
+            .zone_to_global_sync(stream_request(outgoing))
+            .await
+            .unwrap()
+            .into_inner();
         let no_proxies = DeltaDiscoveryResponse {
             type_url: "Dataplane".to_owned(),
             nonce: "1".to_owned(),

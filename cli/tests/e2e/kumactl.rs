@@ -88,8 +88,10 @@ fn assert_same_keys(recorded: &Value, actual: &Value, context: &str) {
         "{context}: keys {missing:?} are missing from {actual}"
     );
     // Extra keys are allowed only in the index, and for `warnings`, which kumactl prints.
-    let extra = found.difference(&expected);
-    let extra: Vec<_> = extra.filter(|key| **key != "warnings").collect();
+    let extra: Vec<_> = found
+        .difference(&expected)
+        .filter(|key| **key != "warnings")
+        .collect();
     assert!(
         extra.is_empty() || recorded.get("product").is_some(),
         "{context}: unexpected keys {extra:?}"

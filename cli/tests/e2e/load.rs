@@ -295,8 +295,10 @@ fn certificate() -> (String, CertificateDer<'static>) {
 #[ignore = "needs Envoy"]
 async fn config_changes_under_load_fail_no_requests() {
     let options = with_mesh_gateway();
-    let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
-    let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
+    let seconds: usize = std::env::var("TORII_LOAD_SECONDS")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(8);
     let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();

@@ -165,8 +165,9 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     wait_for_change_header(&deployment, "the saved state is served", "after").await;
     assert_eq!(deployment.status().await.unwrap().last_backup, last_backup);
 
-    let new_cluster = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
-    let new_cluster = new_cluster.unwrap();
+    let new_cluster = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
+        .await
+        .unwrap();
     let foreign = dir.path().join("foreign.backup");
     let foreign = foreign.to_str().unwrap();
     let save = ["global", "snapshot", "save", foreign, "--key-file", keys];

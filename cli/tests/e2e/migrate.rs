@@ -82,8 +82,11 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
 
     let output = runner.run("torii migrate -f e.yaml --skip-invalid -o json");
     let output: Value = serde_json::from_str(&output.await).unwrap();
-    let changes = client.changes(&output["revision"].to_string()).await;
-    let changes = changes.unwrap().outcomes;
+    let changes = client
+        .changes(&output["revision"].to_string())
+        .await
+        .unwrap()
+        .outcomes;
     let routes = changes
         .iter()
         .filter(|change| change.kind == "MeshGatewayRoute");

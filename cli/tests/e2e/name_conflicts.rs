@@ -24,8 +24,10 @@ async fn wait_for_status_line(deployment: &LocalDeployment, fragments: &[&str]) 
         &format!("status contains {fragments:?}"),
         DEADLINE,
         || async {
-            let status = deployment.torii(&["status"], "").await;
-            let status = status.map_err(|error| error.to_string())?;
+            let status = deployment
+                .torii(&["status"], "")
+                .await
+                .map_err(|error| error.to_string())?;
             let matches = |line: &str| fragments.iter().all(|fragment| line.contains(fragment));
             status.lines().any(matches).then_some(()).ok_or(status)
         },

@@ -188,10 +188,10 @@ impl Target {
                 .keys()
                 .any(|status| status.starts_with('2'))
         };
-        let ids = operations
+        let ids: BTreeSet<&str> = operations
             .filter(can_succeed)
-            .map(|operation| operation["operationId"].as_str().unwrap());
-        let ids: BTreeSet<&str> = ids.collect();
+            .map(|operation| operation["operationId"].as_str().unwrap())
+            .collect();
         ids.difference(&successes)
             .map(|id| (*id).to_owned())
             .collect()
@@ -269,8 +269,9 @@ async fn seed(deployment: &LocalDeployment) {
         .unwrap();
     for (context, kind) in [("east", "meshtraces"), ("global", "workloads")] {
         wait_until("the resources are synced", DEADLINE, || async {
-            let listed = torii(deployment, context, &["get", kind]).await;
-            let listed = listed.map_err(|error| error.to_string())?;
+            let listed = torii(deployment, context, &["get", kind])
+                .await
+                .map_err(|error| error.to_string())?;
             listed.contains("example").then_some(()).ok_or(listed)
         })
         .await

@@ -230,10 +230,13 @@ pub(super) async fn served_certificate(
 ) -> Result<CertificateInfo, String> {
     let ca = certificates_from_pem(ca).unwrap();
     let tls = TlsConnector::from(std::sync::Arc::new(client_config(&ca, None, &[]).unwrap()));
-    let stream = TcpStream::connect((address, 5682)).await;
-    let stream = stream.map_err(|error| error.to_string())?;
-    let stream = tls.connect(address.into(), stream).await;
-    let stream = stream.map_err(|error| error.to_string())?;
+    let stream = TcpStream::connect((address, 5682))
+        .await
+        .map_err(|error| error.to_string())?;
+    let stream = tls
+        .connect(address.into(), stream)
+        .await
+        .map_err(|error| error.to_string())?;
     let chain = stream.get_ref().1.peer_certificates().unwrap();
     Ok(CertificateInfo::parse(&chain[0]).unwrap())
 }

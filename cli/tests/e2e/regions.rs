@@ -23,8 +23,9 @@ async fn separate(
     for node in 0..deployment.globals().len() {
         let address = deployment.layout().node_address(node);
         let target = SocketAddr::from((address, PEER_PORT));
-        let relay = DelayRelay::start((address, 0).into(), target, round_trip);
-        let relay = relay.await.unwrap();
+        let relay = DelayRelay::start((address, 0).into(), target, round_trip)
+            .await
+            .unwrap();
         redirects.push(format!("{target}=return({})", relay.address));
         relays.push(relay);
     }
@@ -47,8 +48,10 @@ async fn wait_for_status(
     condition: impl Fn(&Status) -> bool + Sync,
 ) {
     wait_until(description, DEADLINE, || async {
-        let status = deployment.status().await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         condition(&status)
             .then_some(())
             .ok_or_else(|| format!("{:?} {:?}", status.raft, status.problems))
@@ -64,8 +67,10 @@ async fn wait_for_output(
     text: &str,
 ) {
     wait_until(&arguments.join(" "), DEADLINE, || async {
-        let output = deployment.torii(arguments, input).await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii(arguments, input)
+            .await
+            .map_err(|error| error.to_string())?;
         output.contains(text).then_some(()).ok_or(output)
     })
     .await

@@ -20,8 +20,9 @@ fn resolve(server: &str, flag: Option<&str>, file: &str) -> Result<String, Strin
         _ => vec!["--ca-cert-file", "ca.crt", "--dataplane-file", "dp.yaml"],
     };
     let line = ["run"].into_iter().chain(required).chain(flag);
-    let matches = run_command(server).try_get_matches_from(line);
-    let matches = matches.map_err(|error| error.to_string())?;
+    let matches = run_command(server)
+        .try_get_matches_from(line)
+        .map_err(|error| error.to_string())?;
     match server {
         "global" => match GlobalFlags::from_arg_matches(&matches).unwrap().resolve() {
             Ok(config) => Ok(format!("{config:?}")),
@@ -78,8 +79,7 @@ fn check_switches(variable: Option<bool>) {
                 let file = file.filter(|_| server != "dp");
                 let argument = suffix.map(|suffix| format!("--{long}{suffix}"));
                 let line = file.map(|value| format!("{long}: {value}"));
-                let config = resolve(server, argument.as_deref(), &line.unwrap_or_default());
-                let config = config
+                let config = resolve(server, argument.as_deref(), &line.unwrap_or_default())
                     .unwrap()
                     .replace("Some(", "")
                     .replace("RaftConfig { enabled: ", "");

@@ -160,8 +160,11 @@ impl SidecarHost {
 
     pub(crate) async fn wait_for_status(&self, expected: &str) {
         let reported = wait_until(expected, DEADLINE, || async {
-            let status = self.deployment.torii(&["status", "-o", "json"], "").await;
-            let status = status.unwrap_or_else(|error| error.to_string());
+            let status = self
+                .deployment
+                .torii(&["status", "-o", "json"], "")
+                .await
+                .unwrap_or_else(|error| error.to_string());
             status.contains(expected).then_some(()).ok_or(status)
         });
         reported.await.unwrap();

@@ -126,8 +126,8 @@ async fn dp_run_stops_on_sigterm_while_reading_stdin() {
     let mut proxy = proxy.stdin(Stdio::piped()).spawn().unwrap();
     // Wait for the handler, because until then the signal would simply kill the process.
     wait_until("the SIGTERM handler is installed", DEADLINE, || async {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.id()));
-        let status = status.map_err(|error| error.to_string())?;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.id()))
+            .map_err(|error| error.to_string())?;
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
         let caught = u64::from_str_radix(caught.unwrap_or_default().trim(), 16).unwrap_or(0);
         let sigterm_mask = 1 << (15 - 1);
@@ -140,8 +140,8 @@ async fn dp_run_stops_on_sigterm_while_reading_stdin() {
     let exit_status = wait_until("the process exits", DEADLINE, || {
         let exit_status = proxy.try_wait().map_err(|error| error.to_string());
         async move { exit_status?.ok_or_else(|| "still running".to_owned()) }
-    });
-    let exit_status = exit_status.await;
+    })
+    .await;
     let _ = proxy.kill();
     let exit_status = exit_status.unwrap();
     assert_eq!((exit_status.code(), exit_status.signal()), (Some(0), None));

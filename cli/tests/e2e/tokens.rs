@@ -166,8 +166,7 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
     let now = jiff::Timestamp::now();
     let day = std::time::Duration::from_secs(86_400);
     let ca = Ca::generate("test", now - 40 * day).unwrap();
-    let issued = ca.issue("a", ["a.test"], 20 * day, now - 40 * day);
-    let issued = issued.unwrap();
+    let issued = ca.issue("a", ["a.test"], 20 * day, now - 40 * day).unwrap();
     assert!(
         Validity::from_pem(issued.certificate_pem.as_bytes())
             .unwrap()
@@ -223,8 +222,11 @@ async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
     })
     .await;
 
-    let refused = deployment.torii(&["delete", "secret", KEY], "").await;
-    let refused = refused.unwrap_err().to_string();
+    let refused = deployment
+        .torii(&["delete", "secret", KEY], "")
+        .await
+        .unwrap_err()
+        .to_string();
     // The zone signed the token of its other gateway with its own key.
     assert!(
         refused.contains("tokens of default/idle in zone east, which"),

@@ -238,8 +238,10 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
     for node in 0..3 {
         let address = format!("https://{}:5682", deployment.layout().node_address(node));
         wait_until("the zone is stale", DEADLINE, || async {
-            let top = deployment.torii(&["top", "--address", &address], "").await;
-            let top = top.map_err(|error| error.to_string())?;
+            let top = deployment
+                .torii(&["top", "--address", &address], "")
+                .await
+                .map_err(|error| error.to_string())?;
             let is_stale = top.contains(" stale\n") && top.contains("zone east last reported");
             is_stale.then_some(()).ok_or(top)
         })

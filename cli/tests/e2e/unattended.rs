@@ -44,8 +44,10 @@ async fn wait_for_log(deployment: &LocalDeployment, process: &str, text: &str, c
 /// Waits until `torii` succeeds with these arguments and prints `text`.
 async fn wait_for_output(deployment: &LocalDeployment, arguments: &[&str], text: &str) {
     wait_until(text, DEADLINE, || async {
-        let output = deployment.torii(arguments, "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii(arguments, "")
+            .await
+            .map_err(|error| error.to_string())?;
         output.contains(text).then_some(()).ok_or(output)
     })
     .await

@@ -192,8 +192,9 @@ async fn check_backup(archive: &Path) {
     unpack(archive, dir.path());
     let path = |name| dir.path().join(name).display().to_string();
     let (backup, keys) = (path("global.backup"), path("backup.keys"));
-    let local = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
-    let local = local.unwrap();
+    let local = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
+        .await
+        .unwrap();
 
     let verify = ["global", "snapshot", "verify", &backup, "--key-file", &keys];
     let count = 32 + usize::from(archive.ends_with("v2.tar.gz"));

@@ -31,8 +31,10 @@ async fn check_status(deployment: &LocalDeployment) -> Result<String, LocalError
 /// Waits until the output of `torii status` contains `expected`.
 async fn wait_for_status(deployment: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         status.contains(expected).then_some(()).ok_or(status)
     })
     .await
@@ -141,8 +143,10 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
     let gateway = deployment.gateway("east").unwrap();
     wait_until("the gateway has reported a request", DEADLINE, || async {
         deployment.request("east", "/").await?;
-        let top = deployment.torii(&["top", "routes"], "").await;
-        let top = top.map_err(|error| error.to_string())?;
+        let top = deployment
+            .torii(&["top", "routes"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         top.contains("web.kuma-demo").then_some(()).ok_or(top)
     })
     .await
@@ -162,8 +166,11 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
     let client = deployment.client().unwrap();
     let plain = WaitRequest::default();
     let revision = client.status().await.unwrap().revision;
-    let first = client.watch_propagation(revision, &plain, DEADLINE, |_| true);
-    let first = first.await.unwrap().unwrap();
+    let first = client
+        .watch_propagation(revision, &plain, DEADLINE, |_| true)
+        .await
+        .unwrap()
+        .unwrap();
     assert!(!first.done && !first.settled, "{first:?}");
     let mut problems = first.problems.iter();
     assert!(
@@ -172,8 +179,11 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
     );
 
     gateway.freeze(false).await;
-    let last = client.watch_propagation(revision, &plain, DEADLINE, |_| false);
-    let last = last.await.unwrap().unwrap();
+    let last = client
+        .watch_propagation(revision, &plain, DEADLINE, |_| false)
+        .await
+        .unwrap()
+        .unwrap();
     assert!(last.done && last.settled, "{last:?}");
     assert_eq!(last.served_by, ["east default/gateway-east"]);
     apply_change(&deployment, "two", "60s").await.unwrap();
@@ -203,8 +213,10 @@ async fn crashed_envoy_is_reported_as_disconnected() {
         .status();
     assert!(killed.unwrap().success());
     wait_until("status reports the lost connection", DEADLINE, || async {
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_reported = status.contains("connection lost: ");
         is_reported.then_some(()).ok_or(status)
     })
@@ -242,8 +254,10 @@ async fn unserved_listener_fails_every_wait() {
     let delete = ["delete", "dataplane", "gateway-east"];
     deployment.torii_in("east", &delete, "").await.unwrap();
     wait_until("only the missing gateway is reported", DEADLINE, || async {
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         (status.contains("no gateway serves") && !status.contains("no-such-secret"))
             .then_some(())
             .ok_or(status)
@@ -291,8 +305,10 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
     deployment.apply(&resources).await.unwrap();
     let dataplane = other(&gateway_dataplane("gateway-other", address));
-    let second = deployment.proxy("east", "gateway-other", &dataplane).await;
-    let second = second.unwrap();
+    let second = deployment
+        .proxy("east", "gateway-other", &dataplane)
+        .await
+        .unwrap();
     let url = format!("http://{address}:8080/");
     wait_until("both gateways receive requests", DEADLINE, || async {
         let mut markers = BTreeSet::new();
@@ -309,8 +325,10 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     .unwrap();
     let expected = format!("also listens on port 8080 of {address}");
     wait_until("status reports the port conflict", DEADLINE, || async {
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         status.contains(&expected).then_some(()).ok_or(status)
     })
     .await
@@ -374,8 +392,10 @@ async fn zone_reports_its_gateways_while_global_is_down() {
         "the zone reports that it is disconnected",
         DEADLINE,
         || async {
-            let status = deployment.torii_in("east", &["status"], "").await;
-            let status = status.map_err(|error| error.to_string())?;
+            let status = deployment
+                .torii_in("east", &["status"], "")
+                .await
+                .map_err(|error| error.to_string())?;
             (status.contains("is not syncing from the global control plane")
                 && status.contains("acknowledged"))
             .then_some(())

@@ -127,8 +127,10 @@ async fn zone_keeps_its_secrets_after_store_loss() {
     // The existing admin token still works.
     let after = deployment.torii_in("east", &get, "").await.unwrap();
     assert_eq!(secret_data(&after), secret_data(&before));
-    let keys = deployment.torii_in("east", &["get", "secrets"], "").await;
-    let keys = keys.unwrap();
+    let keys = deployment
+        .torii_in("east", &["get", "secrets"], "")
+        .await
+        .unwrap();
     assert!(keys.contains(KEY), "{keys}");
     deployment.stop().await;
 }

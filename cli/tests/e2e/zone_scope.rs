@@ -24,8 +24,10 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
     deployment.apply(&mesh("open", "east,west")).await.unwrap();
     let get = ["get", "secrets", "--mesh", "closed"];
     wait_until("the zone receives the second mesh", DEADLINE, || async {
-        let meshes = deployment.torii_in("east", &["get", "meshes"], "").await;
-        let meshes = meshes.map_err(|error| error.to_string())?;
+        let meshes = deployment
+            .torii_in("east", &["get", "meshes"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         assert!(!meshes.contains("closed"), "{meshes}");
         meshes.contains("open").then_some(()).ok_or(meshes)
     })
@@ -39,8 +41,10 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
         .await
         .unwrap();
     wait_until("the zone receives the mesh's keys", DEADLINE, || async {
-        let secrets = deployment.torii_in("east", &get, "").await;
-        let secrets = secrets.map_err(|error| error.to_string())?;
+        let secrets = deployment
+            .torii_in("east", &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         let key = "dataplane-token-signing-public-key-closed-1";
         secrets.contains(key).then_some(()).ok_or(secrets)
     })
@@ -48,8 +52,10 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
     .unwrap();
     deployment.apply(&mesh("closed", "west")).await.unwrap();
     wait_until("the mesh is removed from the zone", DEADLINE, || async {
-        let meshes = deployment.torii_in("east", &["get", "meshes"], "").await;
-        let meshes = meshes.map_err(|error| error.to_string())?;
+        let meshes = deployment
+            .torii_in("east", &["get", "meshes"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         (!meshes.contains("closed")).then_some(()).ok_or(meshes)
     })
     .await
@@ -127,8 +133,10 @@ async fn wait_for_secret(
             .iter()
             .any(|zone_status| zone_status.name == zone && zone_status.revision >= latest);
         let get = ["get", "secrets", "--mesh", mesh];
-        let secrets = deployment.torii_in(zone, &get, "").await;
-        let secrets = secrets.map_err(|error| error.to_string())?;
+        let secrets = deployment
+            .torii_in(zone, &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         (is_synced && find_row(&secrets, secret).is_some() == expected)
             .then_some(())
             .ok_or(secrets)
@@ -209,8 +217,10 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         .await
         .unwrap();
     wait_until("status reports the Secret reference", DEADLINE, || async {
-        let status = deployment.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_reported = status.contains("which is not sent to zone west");
         is_reported.then_some(()).ok_or(status)
     })
@@ -229,8 +239,10 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         "status reports the unattested proxies",
         DEADLINE,
         || async {
-            let status = deployment.torii(&["status"], "").await;
-            let status = status.map_err(|error| error.to_string())?;
+            let status = deployment
+                .torii(&["status"], "")
+                .await
+                .map_err(|error| error.to_string())?;
             let is_reported = status.contains("zone east reports proxies of this mesh");
             is_reported.then_some(()).ok_or(status)
         },
@@ -254,8 +266,10 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
     let second = open_ads_stream(&deployment, "vault.one", &global_issued).await;
     wait_until("the zone receives the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = deployment.torii_in("east", &get, "").await;
-        let secrets = secrets.map_err(|error| error.to_string())?;
+        let secrets = deployment
+            .torii_in("east", &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await
@@ -278,8 +292,10 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         .unwrap();
     wait_until("the restarted zone still has the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = deployment.torii_in("east", &get, "").await;
-        let secrets = secrets.map_err(|error| error.to_string())?;
+        let secrets = deployment
+            .torii_in("east", &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await

@@ -55,8 +55,9 @@ impl Case {
         let common = common_files
             .iter()
             .map(|file| format!("{CASES_DIR}/common/{file}.yaml"));
-        let files = common.chain([format!("{CASES_DIR}/{}.yaml", self.name)]);
-        let files = files.flat_map(|file| ["-f".to_owned(), file]);
+        let files = common
+            .chain([format!("{CASES_DIR}/{}.yaml", self.name)])
+            .flat_map(|file| ["-f".to_owned(), file]);
         let proxy = self.setting("proxy").unwrap_or("default/edge-1");
         files
             .chain(["--proxy".to_owned(), proxy.to_owned()])

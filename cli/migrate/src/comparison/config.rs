@@ -32,8 +32,8 @@ pub struct EnvoyConfig {
 /// Fails if the node in the config dump is invalid.
 pub fn agent_features(dump: &Value) -> Result<DataplaneFeatures, ConfigError> {
     let node = &dump["configs"][0]["bootstrap"]["node"];
-    let known = entries(node).filter(|(field, _)| ["id", "metadata"].contains(&field.as_str()));
-    let known: Value = known
+    let known: Value = entries(node)
+        .filter(|(field, _)| ["id", "metadata"].contains(&field.as_str()))
         .map(|(field, value)| (field.clone(), value.clone()))
         .collect();
     let decoded = Node::decode(descriptor::from_json(NODE_TYPE, &known)?.as_slice())?;

@@ -130,8 +130,11 @@ fn normalize_field(key: String, mut value: Value) -> Option<(String, Value)> {
 /// Identifies the certificates of a PEM file, in any order and with any line length.
 fn certificates(pem: &str) -> Value {
     let compact: String = pem.split_whitespace().collect();
-    let blocks = compact.split("-----BEGINCERTIFICATE-----").skip(1);
-    let blocks: BTreeSet<_> = blocks.filter_map(|block| block.split('-').next()).collect();
+    let blocks: BTreeSet<_> = compact
+        .split("-----BEGINCERTIFICATE-----")
+        .skip(1)
+        .filter_map(|block| block.split('-').next())
+        .collect();
     digest(&json!(blocks)).into()
 }
 

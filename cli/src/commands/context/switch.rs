@@ -24,10 +24,11 @@ impl Use {
         // For an unknown name, the error lists the existing contexts.
         ContextFile::set_current(&self.file.path(), &self.name)?;
         let env_context = ConnectionFlags::from_env().context;
-        let override_note = env_context.filter(|env_context| *env_context != self.name);
-        let override_note = override_note.map(|env_context| {
-            format!(", but TORII_CONTEXT={env_context} takes precedence; unset it")
-        });
+        let override_note = env_context
+            .filter(|env_context| *env_context != self.name)
+            .map(|env_context| {
+                format!(", but TORII_CONTEXT={env_context} takes precedence; unset it")
+            });
         Ok(format!(
             "switched to context {}{}",
             self.name,

@@ -305,8 +305,9 @@ fn listeners(gateway: &Value) -> String {
 fn selectors(resource: &Value) -> String {
     let matches =
         items(&resource["selectors"]).filter_map(|selector| selector["match"].as_object());
-    let tags = matches.flatten();
-    let tags = tags.map(|(key, value)| format!("{key}={}", text(value)));
+    let tags = matches
+        .flatten()
+        .map(|(key, value)| format!("{key}={}", text(value)));
     tags.collect::<Vec<_>>().join(" ")
 }
 

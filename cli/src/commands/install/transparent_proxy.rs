@@ -145,11 +145,13 @@ impl TransparentProxy {
             print(&config.rules())?;
             return Ok(Exit::Success);
         }
-        let blockers = warnings.into_iter().filter_map(|warning| match warning {
-            PreflightWarning::Fatal(reason) => Some(reason),
-            PreflightWarning::Advisory(_) => None,
-        });
-        let blockers: Vec<String> = blockers.collect();
+        let blockers: Vec<String> = warnings
+            .into_iter()
+            .filter_map(|warning| match warning {
+                PreflightWarning::Fatal(reason) => Some(reason),
+                PreflightWarning::Advisory(_) => None,
+            })
+            .collect();
         if !blockers.is_empty() {
             return Err(Failure::Other(format!(
                 "failed to install the transparent proxy: {}",
@@ -213,8 +215,10 @@ impl TransparentProxy {
 /// Returns all VIP CIDRs. A zone configured with only an IPv6 CIDR still uses the default IPv4
 /// CIDR.
 fn vip_cidrs(configured: &[IpNet]) -> Vec<IpNet> {
-    let fallback = configured.iter().all(|network| network.addr().is_ipv6());
-    let fallback = fallback.then_some(IpNet::V4(DEFAULT_VIP_CIDR));
+    let fallback = configured
+        .iter()
+        .all(|network| network.addr().is_ipv6())
+        .then_some(IpNet::V4(DEFAULT_VIP_CIDR));
     fallback
         .into_iter()
         .chain(configured.iter().copied())

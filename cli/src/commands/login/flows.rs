@@ -68,8 +68,9 @@ impl LoginFlow {
                 "failed to listen on port {port}: {cause}; end the other login, or use --port or --device"
             ))
         };
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
-        let listener = listener.map_err(bind_error)?;
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+            .await
+            .map_err(bind_error)?;
         let port = listener.local_addr().map_err(bind_error)?.port();
         let request = BrowserLoginRequest {
             provider: self.provider.clone(),

@@ -105,11 +105,12 @@ struct Walk<'a> {
 impl Walk<'_> {
     /// Returns the files to read in `dir`, whose canonical path is `real_dir`.
     fn files_in(&mut self, dir: &Path, real_dir: &Path) -> Result<Vec<PathBuf>, Failure> {
-        let entries = fs::read_dir(dir).and_then(|entries| {
-            let paths = entries.map(|entry| entry.map(|entry| entry.path()));
-            paths.collect::<io::Result<Vec<_>>>()
-        });
-        let mut entries = entries.map_err(|error| read_error(dir, error))?;
+        let mut entries = fs::read_dir(dir)
+            .and_then(|entries| {
+                let paths = entries.map(|entry| entry.map(|entry| entry.path()));
+                paths.collect::<io::Result<Vec<_>>>()
+            })
+            .map_err(|error| read_error(dir, error))?;
         entries.sort_unstable();
         if entries.is_empty() {
             (self.warn)(SkippedPath::empty(&dir.display().to_string()));

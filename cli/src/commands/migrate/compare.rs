@@ -66,8 +66,9 @@ impl CompareProxies {
         if let Some((old, new)) = pair {
             comparison.replace_zone(old, new, Vec::new());
         }
-        let rename = pair.filter(|(old, new)| old != new);
-        let rename = rename.map(|(old, new)| ZoneRename { old, new });
+        let rename = pair
+            .filter(|(old, new)| old != new)
+            .map(|(old, new)| ZoneRename { old, new });
         // A zone does not have the policies of the other zones.
         let selected = if local.is_some() || rename.is_none() {
             zone

@@ -135,8 +135,9 @@ impl<'a> Comparison<'a> {
             Installation::new(kuma, torii, &self.zones).map_err(Failure::Other)
         };
         let mut installation = install(&self.torii)?;
-        let renamed = rename.map(|rename| install(&installation::renamed(&self.torii, rename)));
-        let renamed = renamed.transpose()?;
+        let renamed = rename
+            .map(|rename| install(&installation::renamed(&self.torii, rename)))
+            .transpose()?;
         installation.proxies.retain(|zone, _| {
             selected.is_none_or(|selected| selected == zone)
                 && rename.map_or_else(|| self.runs_kuma(zone), |rename| rename.new != zone)
@@ -163,8 +164,11 @@ impl<'a> Comparison<'a> {
             if !self.zones.values().any(|known| known == zone) {
                 findings.add_zone_from_kuma(zone);
             }
-            let mut reported = self.status.zones.iter();
-            let reported = reported.find(|known| known.name == *zone && self.api.is_none());
+            let reported = self
+                .status
+                .zones
+                .iter()
+                .find(|known| known.name == *zone && self.api.is_none());
             if let Some(reported) = reported.filter(|known| known.kind == ZoneKind::Kuma) {
                 check_version(&reported.version)
                     .map_err(|reason| Failure::Other(format!("zone {zone}: {reason}")))?;
@@ -239,8 +243,11 @@ impl<'a> Comparison<'a> {
             }
             None => {
                 let parameters = [("include_eds", "true")];
-                let text = self.client.envoy_admin(&id.mesh, name, "xds", &parameters);
-                let text = text.await.map_err(Failure::from);
+                let text = self
+                    .client
+                    .envoy_admin(&id.mesh, name, "xds", &parameters)
+                    .await
+                    .map_err(Failure::from);
                 text.map(|text| serde_json::from_str(&text).ok())
             }
         };
@@ -249,8 +256,9 @@ impl<'a> Comparison<'a> {
         })?;
         let dump = dump.ok_or("Kuma has no config dump of it; try again")?;
         // Kuma asks whichever Envoy listens at the proxy's address and admin port.
-        let node = dump["configs"][0]["bootstrap"]["node"]["id"].as_str();
-        let node = node.unwrap_or("an unknown proxy");
+        let node = dump["configs"][0]["bootstrap"]["node"]["id"]
+            .as_str()
+            .unwrap_or("an unknown proxy");
         if !node.ends_with(&format!(".{}", id.name)) {
             return Err(format!(
                 "Kuma returned the config dump of {node}; give each proxy on a host its own networking.admin.port"

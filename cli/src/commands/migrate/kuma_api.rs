@@ -183,8 +183,10 @@ impl KumaApi {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token.expose());
         }
-        let response = request.send().await;
-        let response = response.map_err(|error| failure(&url, &error))?;
+        let response = request
+            .send()
+            .await
+            .map_err(|error| failure(&url, &error))?;
         match response.status() {
             StatusCode::OK => response.json().await.map_err(|error| failure(&url, &error)),
             StatusCode::NOT_FOUND => Ok(None),
@@ -200,8 +202,9 @@ impl KumaApi {
 
 /// Returns the kinds to ask for if Kuma is too old to list its own.
 fn known_kinds() -> Vec<KindPath> {
-    let kinds = registry::kuma_kinds().map(|kind| &kind.descriptor);
-    let kinds = kinds.filter(|kind| kind.access != Access::Internal);
+    let kinds = registry::kuma_kinds()
+        .map(|kind| &kind.descriptor)
+        .filter(|kind| kind.access != Access::Internal);
     let paths = kinds.flat_map(|kind| {
         let scope = match kind.scope {
             Scope::Mesh => "Mesh",

@@ -240,8 +240,9 @@ impl VerifyMigration {
 
 fn read_access_log(path: &Path) -> std::io::Result<RequestList> {
     let mut result = Ok(());
-    let lines = BufReader::new(File::open(path)?).split(b'\n');
-    let lines = lines.map_while(|line| line.map_err(|error| result = Err(error)).ok());
+    let lines = BufReader::new(File::open(path)?)
+        .split(b'\n')
+        .map_while(|line| line.map_err(|error| result = Err(error)).ok());
     let requests = access_log::from_lines(lines.map(|line| String::from_utf8_lossy(&line).into()));
     result.map(|()| requests)
 }

@@ -32,8 +32,10 @@ impl Report {
         if resources.outcomes.is_empty() {
             report.add("No resource changes", []);
         } else {
-            let diffs = resources.outcomes.iter();
-            let diffs = diffs.map(|outcome| diff::render_diff(outcome, color));
+            let diffs = resources
+                .outcomes
+                .iter()
+                .map(|outcome| diff::render_diff(outcome, color));
             report.add_diff("Resources", &diffs.collect::<Result<String, _>>()?);
         }
         let gateways = effects.gateway_section();

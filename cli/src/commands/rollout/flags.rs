@@ -50,7 +50,8 @@ pub(crate) struct EmergencyArg {
 }
 
 fn parse_reason(text: &str) -> Result<HeaderValue, &'static str> {
-    let value = HeaderValue::from_bytes(text.trim().as_bytes()).ok();
-    let value = value.filter(|value| !value.is_empty());
+    let value = HeaderValue::from_bytes(text.trim().as_bytes())
+        .ok()
+        .filter(|value| !value.is_empty());
     value.ok_or("must be one line of text, such as 'incident 42'")
 }

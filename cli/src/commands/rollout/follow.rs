@@ -194,8 +194,9 @@ mod tests {
             token: None,
             warnings: Vec::new(),
             origin: None,
-        });
-        let client = client.unwrap().with_retry_timeout(Duration::ZERO);
+        })
+        .unwrap()
+        .with_retry_timeout(Duration::ZERO);
         let mut rollout = RolloutStatus {
             name: "a".to_owned(),
             attempt: 2,

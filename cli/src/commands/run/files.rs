@@ -130,8 +130,9 @@ impl Source {
         processes: &Processes,
         terminal: Terminal,
     ) -> Result<Infallible, Failure> {
-        let events = Inotify::init().and_then(|inotify| inotify.into_event_stream(vec![0; 4096]));
-        let mut events = events.map_err(|error| watch_failure(&error))?;
+        let mut events = Inotify::init()
+            .and_then(|inotify| inotify.into_event_stream(vec![0; 4096]))
+            .map_err(|error| watch_failure(&error))?;
         let mut reported = None;
         let mut is_start = true;
         let mut state = ApplyState {

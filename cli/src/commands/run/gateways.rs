@@ -45,8 +45,10 @@ pub(in crate::commands) struct GatewayProxy {
 impl GatewayProxy {
     /// Returns the request for a token that only this proxy can use.
     pub(in crate::commands) fn token_request(&self) -> DataplaneTokenRequest {
-        let tags = self.tags.iter();
-        let tags = tags.map(|(key, value)| (key.clone(), vec![value.clone()]));
+        let tags = self
+            .tags
+            .iter()
+            .map(|(key, value)| (key.clone(), vec![value.clone()]));
         DataplaneTokenRequest {
             name: self.name.clone(),
             mesh: self.mesh.clone(),
@@ -209,12 +211,15 @@ pub(in crate::commands) async fn replica(
 ) -> Result<GatewayProxy, Failure> {
     let gateways = client.list(&Gateway::DESCRIPTOR, None).await?;
     let title = format!("Gateway {gateway}");
-    let mut wanted = gateways.iter().filter_map(WantedProxy::of);
-    let wanted = wanted.find(|proxy| proxy.gateway == title).ok_or_else(|| {
-        Failure::Other(format!(
-            "{title} not found: `torii get gateways` lists them"
-        ))
-    })?;
+    let wanted = gateways
+        .iter()
+        .filter_map(WantedProxy::of)
+        .find(|proxy| proxy.gateway == title)
+        .ok_or_else(|| {
+            Failure::Other(format!(
+                "{title} not found: `torii get gateways` lists them"
+            ))
+        })?;
     Ok(GatewayProxy {
         name: name.to_owned(),
         ..wanted.proxy

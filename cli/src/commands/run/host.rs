@@ -121,8 +121,8 @@ impl DataDir {
     }
 
     pub(super) fn save(&self, host: &Host) -> Result<(), Failure> {
-        let json = serde_json::to_string_pretty(host);
-        let json = json.map_err(|error| Failure::Other(error.to_string()))?;
+        let json = serde_json::to_string_pretty(host)
+            .map_err(|error| Failure::Other(error.to_string()))?;
         self.write(HOST_FILE, &json)
     }
 

@@ -263,12 +263,13 @@ impl Site {
     }
 
     fn yaml(&self, secret: Option<Value>) -> Result<String, Failure> {
-        let documents = self
+        let documents: Result<Vec<_>, _> = self
             .documents()
             .into_iter()
             .chain(self.to.service()?)
-            .chain(secret);
-        let documents: Result<Vec<_>, _> = documents.map(|document| to_yaml(&document)).collect();
+            .chain(secret)
+            .map(|document| to_yaml(&document))
+            .collect();
         Ok(documents?.join("---\n"))
     }
 

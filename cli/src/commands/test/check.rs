@@ -75,8 +75,9 @@ pub(super) fn mismatches(
             .collect::<Vec<_>>()
     });
     check.headers("requestHeaders", &expect.request_headers, request_headers);
-    let edits = reply.map(|reply| &reply.response_edits);
-    let edits = edits.or_else(|| sent.map(|request| &request.response_edits));
+    let edits = reply
+        .map(|reply| &reply.response_edits)
+        .or_else(|| sent.map(|request| &request.response_edits));
     let response_headers = edits.map(|edits| added_headers(edits));
     check.headers(
         "responseHeaders",
@@ -257,8 +258,9 @@ fn describe(outcome: &RequestOutcome) -> String {
 }
 
 fn describe_shares(shares: &BTreeMap<String, f64>) -> String {
-    let shares = shares.iter();
-    let shares = shares.map(|(name, share)| format!("{name} {}%", (share * 10.0).round() / 10.0));
+    let shares = shares
+        .iter()
+        .map(|(name, share)| format!("{name} {}%", (share * 10.0).round() / 10.0));
     shares.collect::<Vec<_>>().join(", ")
 }
 

@@ -128,8 +128,9 @@ fn rows(prefix: &str, mut fields: &[Field]) -> Vec<[String; 4]> {
         fields = rest;
         let path = code([format!("{prefix}{}", field.path)]);
         let mut description = escape(&field.description);
-        let nested = rest.iter().take_while(|next| next.is_below(&field.path));
-        let nested: Vec<_> = nested
+        let nested: Vec<_> = rest
+            .iter()
+            .take_while(|next| next.is_below(&field.path))
             .map(|next| Field {
                 path: next.path[field.path.len()..].to_owned(),
                 ..next.clone()

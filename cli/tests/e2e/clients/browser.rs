@@ -23,10 +23,10 @@ const echo = (url, payload) => new Promise((resolve, reject) => {
 
 /// Returns the page's result for each case.
 pub(super) async fn run_in_browser(fixture: &ClientFixture, cases: &[&Case]) -> Vec<String> {
-    let steps = cases
+    let steps: String = cases
         .iter()
-        .map(|case| format!("async () => {},\n", case.script));
-    let steps: String = steps.collect();
+        .map(|case| format!("async () => {},\n", case.script))
+        .collect();
     fixture.shop.set_page(format!(
         "<!doctype html><script type=module>{HELPERS}const results = [];\nfor (const step of [\n{steps}]) {{\n  \
          results.push(await step().catch(String));\n}}\n\
@@ -35,7 +35,7 @@ pub(super) async fn run_in_browser(fixture: &ClientFixture, cases: &[&Case]) -> 
     let dir = tempfile::tempdir().unwrap();
     let resolver = format!("MAP *.example.com {}", fixture.address());
     let log = std::fs::File::create(dir.path().join("log")).unwrap();
-    let browser = Command::new("chromium")
+    let mut browser = Command::new("chromium")
         .args([
             "--headless",
             "--no-sandbox",
@@ -58,12 +58,12 @@ pub(super) async fn run_in_browser(fixture: &ClientFixture, cases: &[&Case]) -> 
         .stdout(Stdio::null())
         .stderr(log)
         .kill_on_drop(true)
-        .spawn();
-    let mut browser = browser.unwrap();
+        .spawn()
+        .unwrap();
     let report = wait_until("the page posts its results", DEADLINE, || async {
         fixture.shop.report().ok_or_else(String::new)
-    });
-    let report = report.await;
+    })
+    .await;
     browser.kill().await.unwrap();
     match report {
         Ok(report) => serde_json::from_str(&report).unwrap(),

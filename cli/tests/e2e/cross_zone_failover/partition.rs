@@ -9,11 +9,13 @@ use crate::DEADLINE;
 /// Cuts the sidecar in zone west off from its control plane, and reconnects it.
 pub(super) async fn check_disconnected_proxy_serves_last(fixture: &MultiZoneFixture) {
     let [east, west] = [0, 1].map(|zone| fixture.deployment.layout().zone_address(zone));
-    let link = FaultProxy::start((west, 0).into(), (west, 5678).into());
-    let link = link.await.unwrap();
+    let link = FaultProxy::start((west, 0).into(), (west, 5678).into())
+        .await
+        .unwrap();
     let mut proxies = fixture.proxies.iter();
-    let sidecar = proxies.find(|proxy| proxy.name() == "shelf-one-west");
-    let sidecar = sidecar.unwrap();
+    let sidecar = proxies
+        .find(|proxy| proxy.name() == "shelf-one-west")
+        .unwrap();
     sidecar.kill9().await;
     sidecar.set_flag("--cp-address", &format!("https://{}", link.address()));
     sidecar.start().await.unwrap();
@@ -24,8 +26,11 @@ pub(super) async fn check_disconnected_proxy_serves_last(fixture: &MultiZoneFixt
     link.set(ConnectionFault::Cut);
     wait_until("the zone labels the sidecar", DEADLINE, || async {
         let get = ["get", "dataplanes", "--mesh", "one", "-o", "json"];
-        let output = fixture.deployment.torii_in("west", &get, "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = fixture
+            .deployment
+            .torii_in("west", &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         output.contains("\"lost\"").then_some(()).ok_or(output)
     })
     .await

@@ -123,11 +123,11 @@ async fn route_tests() {
 #[test]
 fn guides_show_edge_policies_as_in_their_files() {
     let root = repository_root();
-    let pages = PAGES
+    let pages: String = PAGES
         .iter()
         .chain(one_host::PAGES)
-        .map(|page| std::fs::read_to_string(root.join(page)).unwrap());
-    let pages: String = pages.collect();
+        .map(|page| std::fs::read_to_string(root.join(page)).unwrap())
+        .collect();
     for file in find_files(&root.join("deploy/examples/edge-policies"), "yaml") {
         let text = std::fs::read_to_string(&file).unwrap();
         let policy = text

@@ -140,8 +140,9 @@ impl SimulatedHosts {
                 variables.insert(host, values);
             } else if line == "```sh" {
                 let block: Vec<_> = lines.by_ref().take_while(|line| *line != "```").collect();
-                let hosts = hosts.take();
-                let hosts = hosts.unwrap_or_else(|| panic!("no `run on` comment before {block:?}"));
+                let hosts = hosts
+                    .take()
+                    .unwrap_or_else(|| panic!("no `run on` comment before {block:?}"));
                 for host in hosts.split(' ').filter(|_| is_selected(heading)) {
                     let values = variables.get(host).unwrap_or(&"");
                     output += &self

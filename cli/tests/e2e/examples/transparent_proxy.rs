@@ -20,8 +20,9 @@ async fn applications_and_nginx_reach_services_by_hostname() {
         rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
         return;
     }
-    let deployment = LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east"]));
-    let deployment = deployment.await.unwrap();
+    let deployment = LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east"]))
+        .await
+        .unwrap();
     let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.install_fake_sudo();
     runner.run_example("hostnames-dns").await;

@@ -18,8 +18,9 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let deployment =
-        LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
-    let deployment = deployment.await.unwrap();
+        LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east", "west"]))
+            .await
+            .unwrap();
     let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.run_example("tunnel").await;
     let initiator_address = deployment.layout().zone_address(2);

@@ -14,8 +14,9 @@ async fn start_two_zones() -> (LocalDeployment, ExampleRunner) {
     let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
     let deployment =
-        LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
-    let deployment = deployment.await.unwrap();
+        LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east", "west"]))
+            .await
+            .unwrap();
     let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.run_example("zones").await;
     (deployment, runner)
@@ -79,8 +80,10 @@ async fn check_ingress_failover(deployment: &LocalDeployment, runner: &mut Examp
     wait_until("the gateway has the second ingress", DEADLINE, || async {
         let gateway = "stock/stock-gateway-east";
         let inspect = ["inspect", "proxy", gateway, "--type", "clusters"];
-        let clusters = deployment.torii(&inspect, "").await;
-        let clusters = clusters.map_err(|error| error.to_string())?;
+        let clusters = deployment
+            .torii(&inspect, "")
+            .await
+            .map_err(|error| error.to_string())?;
         let has_endpoint = clusters.contains(&format!("{second}::"));
         has_endpoint.then_some(()).ok_or(clusters)
     })
@@ -157,8 +160,10 @@ async fn wait_for_ingress(deployment: &LocalDeployment, name: &str, text: &str) 
     let description = format!("ingress {name} has {text}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "zoneingress", name, "-o", "json"];
-        let output = deployment.torii_in("west", &get, "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii_in("west", &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         output.contains(text).then_some(()).ok_or(output)
     })
     .await

@@ -251,8 +251,9 @@ spec:
     }
     let top = "top routes --gateway edge.kuma-demo --route shop.kuma-demo";
     let counted = wait_until("the route is counted", DEADLINE, || async {
-        let output = torii(deployment, top).await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = torii(deployment, top)
+            .await
+            .map_err(|error| error.to_string())?;
         output
             .contains("8081")
             .then(|| output.clone())
@@ -263,8 +264,9 @@ spec:
     // The other zone has proxies and is connected, but none of the Gateway's zones is.
     deployment.zone("east").unwrap().control_plane.stop().await;
     wait_until("the zone is disconnected", DEADLINE, || async {
-        let output = torii(deployment, "describe gateway edge.kuma-demo").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = torii(deployment, "describe gateway edge.kuma-demo")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_unknown = output.contains("Programmed=Unknown (ZoneUnavailable)");
         is_unknown.then_some(()).ok_or(output)
     })

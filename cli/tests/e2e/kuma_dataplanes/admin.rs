@@ -35,13 +35,19 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     let expected: ZoneHealthCheckResponse = message(event("HealthCheck", "server->client"));
     assert_eq!(health.await.unwrap().into_inner(), expected);
     let (stats, queue) = mpsc::channel(1);
-    let stats_requests = client.stream_stats(zone_request(ReceiverStream::new(queue)));
-    let mut stats_requests = stats_requests.await.unwrap().into_inner();
+    let mut stats_requests = client
+        .stream_stats(zone_request(ReceiverStream::new(queue)))
+        .await
+        .unwrap()
+        .into_inner();
     let clusters = client.stream_clusters(zone_request(tokio_stream::pending()));
     let _clusters = clusters.await.unwrap();
     let (responses, queue) = mpsc::channel(1);
-    let requests = client.stream_xds_configs(zone_request(ReceiverStream::new(queue)));
-    let mut requests = requests.await.unwrap().into_inner();
+    let mut requests = client
+        .stream_xds_configs(zone_request(ReceiverStream::new(queue)))
+        .await
+        .unwrap()
+        .into_inner();
 
     // The zone counts as connected while it has a global-to-zone stream.
     let kds = load_fixture("kds", "connect");
@@ -60,8 +66,11 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     .await
     .unwrap();
     let respond = async {
-        let request = tokio::time::timeout(DEADLINE, requests.message()).await;
-        let request = request.unwrap().unwrap().unwrap();
+        let request = tokio::time::timeout(DEADLINE, requests.message())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         let request_id = request.request_id.clone();
         let expected = XdsConfigRequest {
             request_id: request_id.clone(),
@@ -78,8 +87,11 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     tokio::join!(replay_exactly(&global, &config_dump), respond);
 
     let respond = async {
-        let request = tokio::time::timeout(DEADLINE, stats_requests.message()).await;
-        let request = request.unwrap().unwrap().unwrap();
+        let request = tokio::time::timeout(DEADLINE, stats_requests.message())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         assert_eq!(request.resource_name, "gw-east");
         let response = StatsResponse {
             request_id: request.request_id,

@@ -58,10 +58,11 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     })
     .await
     .unwrap();
-    let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server").map(message);
-    let subscriptions = subscriptions.filter(|request: &DeltaDiscoveryRequest| {
-        ["Mesh", "Timeout"].contains(&request.type_url.as_str())
-    });
+    let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server")
+        .map(message)
+        .filter(|request: &DeltaDiscoveryRequest| {
+            ["Mesh", "Timeout"].contains(&request.type_url.as_str())
+        });
     let mut subscriber =
         FakeKumaZone::subscribe(&deployment, &subscriptions.collect::<Vec<_>>()).await;
     let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
@@ -86,8 +87,9 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     assert!(failure.contains("--from URL"), "{failure}");
     let failure = torii(&accept, "").await.unwrap_err();
     assert!(failure.contains("differ from Kuma's"), "{failure}");
-    let review = torii(&["global", "adopt-zone", ZONE, &from], "").await;
-    let review = review.unwrap();
+    let review = torii(&["global", "adopt-zone", ZONE, &from], "")
+        .await
+        .unwrap();
     assert!(review.contains("default/deny: it is in Kuma"), "{review}");
 
     let import = ["migrate", &from, "--allow-missing"];

@@ -49,8 +49,11 @@ async fn fixture_envoy_gets_probe_and_its_results_set_readiness() {
     let mut client = HealthDiscoveryServiceClient::new(connect(&deployment).await);
     let stream = client.stream_health_check(request).await;
     let mut specifiers = stream.unwrap().into_inner();
-    let specifier = tokio::time::timeout(DEADLINE, specifiers.message()).await;
-    let specifier = specifier.unwrap().unwrap().unwrap();
+    let specifier = tokio::time::timeout(DEADLINE, specifiers.message())
+        .await
+        .unwrap()
+        .unwrap()
+        .unwrap();
 
     let mut expected: HealthCheckSpecifier =
         message(messages(&events, METHOD, "server->client").next().unwrap());

@@ -220,8 +220,8 @@ fn rds_names(response: &DiscoveryResponse) -> Vec<String> {
 
 /// Returns the names of the HTTP filters that use ECDS.
 fn ecds_names(response: &DiscoveryResponse) -> Vec<String> {
-    let filters = connection_managers(response).flat_map(|manager| manager.http_filters);
-    let filters = filters
+    let filters = connection_managers(response)
+        .flat_map(|manager| manager.http_filters)
         .filter(|filter| matches!(filter.config_type, Some(HttpConfigType::ConfigDiscovery(_))));
     filters.map(|filter| filter.name).collect()
 }
@@ -355,8 +355,7 @@ async fn check_ads(recording: &[Value], reconnect: &[Value]) {
     // On reconnect, Envoy requests all types together, with versions but without nonces. Each
     // request must get a response.
     drop(stream);
-    let burst = recorded_requests(reconnect, &deployment, recording);
-    let burst: Vec<_> = burst
+    let burst: Vec<_> = recorded_requests(reconnect, &deployment, recording)
         .into_iter()
         .take(5)
         .inspect(|request| assert!(!request.version_info.is_empty()))

@@ -79,8 +79,10 @@ pub(super) async fn check_service_probe_and_dns(
     let [vip] = addresses.await.unwrap()[..] else {
         panic!("expected exactly one address");
     };
-    let output = deployment.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
-    let output = output.await.unwrap();
+    let output = deployment
+        .torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "")
+        .await
+        .unwrap();
     let mut fields = output.split_whitespace();
     assert!(
         fields.any(|field| field.parse() == Ok(vip)),
@@ -101,8 +103,10 @@ pub(super) async fn wait_for_readiness(deployment: &LocalDeployment, ready: bool
     let description = format!("the inbound's readiness is {ready}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "dataplane", NAME, "-o", "json"];
-        let output = deployment.torii_in(ZONE, &get, "").await;
-        let output = output.map_err(|error| error.to_string())?;
+        let output = deployment
+            .torii_in(ZONE, &get, "")
+            .await
+            .map_err(|error| error.to_string())?;
         let dataplane: Value = serde_json::from_str(&output).unwrap();
         let inbound = &dataplane["networking"]["inbound"][0];
         let health = inbound
@@ -130,8 +134,10 @@ async fn query_dns(port: u16, name: &str) -> Result<(u8, Vec<Ipv4Addr>), String>
     let sent = socket.send_to(&query, (Ipv4Addr::LOCALHOST, port));
     sent.await.unwrap();
     let mut response = [0; 512];
-    let length = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut response)).await;
-    let length = length.map_err(|_| "the DNS query timed out")?.unwrap();
+    let length = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut response))
+        .await
+        .map_err(|_| "the DNS query timed out")?
+        .unwrap();
     // The records follow the question section. They share one name, so they have equal lengths, and
     // each ends with its address.
     let records = &response[query.len()..length];

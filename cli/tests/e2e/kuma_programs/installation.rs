@@ -50,8 +50,8 @@ pub(super) fn gateway_answers(address: &str) -> Answers {
         ("/admin", "403 RBAC: access denied"),
         ("/billing", "403 RBAC: access denied"),
         ("/other", "404 "),
-    ];
-    let answers = answers.map(|(path, answer)| (format!("http://{address}:8080{path}"), answer));
+    ]
+    .map(|(path, answer)| (format!("http://{address}:8080{path}"), answer));
     answers.into()
 }
 

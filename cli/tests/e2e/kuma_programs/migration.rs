@@ -98,8 +98,11 @@ async fn migrate(site: &mut KumaSite) {
     site.runner.run(user).await;
 
     let guide = section(PAGE, "Move a zone under a new name");
-    let blocks = guide.split("```console").skip(1);
-    let blocks: Vec<_> = blocks.map(|block| format!("```console{block}")).collect();
+    let blocks: Vec<_> = guide
+        .split("```console")
+        .skip(1)
+        .map(|block| format!("```console{block}"))
+        .collect();
     let [import, ingress, proxies, compare, delete] = &blocks[..] else {
         panic!("{blocks:#?}");
     };

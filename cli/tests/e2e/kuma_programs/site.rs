@@ -76,8 +76,8 @@ impl KumaSite {
             ("DIAGNOSTICS_SERVER_PORT", 80),
             ("INTER_CP_SERVER_PORT", 83),
             ("MULTIZONE_GLOBAL_KDS_GRPC_PORT", 85),
-        ];
-        let ports = ports.map(|(name, offset)| format!("KUMA_{name}={}", base + offset));
+        ]
+        .map(|(name, offset)| format!("KUMA_{name}={}", base + offset));
         let command = format!(
             "env {} {settings} KUMA_API_SERVER_HTTP_PORT={api_port} KUMA_API_SERVER_HTTPS_ENABLED=false \
              KUMA_REPORTS_ENABLED=false KUMA_GENERAL_WORK_DIR=kuma-{name} kuma-cp run",

@@ -62,10 +62,9 @@ fn answers(zones: &[&str]) -> Answers {
 
 async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
     let [web, orders] = [("east", WEB), ("west", ORDERS)].map(|(zone, inbounds)| {
-        let outbounds = (7200..)
+        let outbounds: Vec<_> = (7200..)
             .zip(OUTBOUNDS)
-            .filter(|(_, outbound)| outbound.0 == zone);
-        let outbounds: Vec<_> = outbounds
+            .filter(|(_, outbound)| outbound.0 == zone)
             .map(|(port, (_, target, _))| format!("{{port: {port}, {target}}}"))
             .collect();
         format!("{inbounds}, outbound: [{}]", outbounds.join(", "))

@@ -19,8 +19,10 @@ async fn write_is_reported_only_while_mesh_has_kuma_zone() {
     deployment.apply(MESH).await.unwrap();
     let client = deployment.client().unwrap();
     let warns = async |document: &str| {
-        let applied = client.apply(document.to_owned(), |_, name| name.to_owned());
-        let applied = applied.await.unwrap();
+        let applied = client
+            .apply(document.to_owned(), |_, name| name.to_owned())
+            .await
+            .unwrap();
         applied
             .warnings
             .iter()

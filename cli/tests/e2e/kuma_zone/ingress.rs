@@ -90,14 +90,18 @@ async fn publish_kuma_ingress(
     Streaming<DeltaDiscoveryRequest>,
 ) {
     let (responses, outgoing) = mpsc::channel(1);
-    let requests = connect(deployment)
+    let mut requests = connect(deployment)
         .await
         .zone_to_global_sync(stream_request(outgoing))
-        .await;
-    let mut requests = requests.unwrap().into_inner();
+        .await
+        .unwrap()
+        .into_inner();
     let mut next = async || loop {
-        let request = tokio::time::timeout(DEADLINE, requests.message()).await;
-        let request = request.unwrap().unwrap().unwrap();
+        let request = tokio::time::timeout(DEADLINE, requests.message())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         if request.type_url == KIND {
             break request;
         }

@@ -28,10 +28,12 @@ pub(super) struct RecordedCase {
 impl RecordedCase {
     /// Reads the cases of a directory, sorted by name.
     pub(super) fn load_all(dir: &Path) -> Vec<Self> {
-        let files = std::fs::read_dir(dir).unwrap_or_else(|error| panic!("{dir:?}: {error}"));
-        let files = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let names = files.filter_map(|file| Some(file.strip_suffix(".requests.yaml")?.to_owned()));
-        let mut names: Vec<_> = names.collect();
+        let files = std::fs::read_dir(dir)
+            .unwrap_or_else(|error| panic!("{dir:?}: {error}"))
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let mut names: Vec<_> = files
+            .filter_map(|file| Some(file.strip_suffix(".requests.yaml")?.to_owned()))
+            .collect();
         names.sort();
         let cases = names.into_iter().map(|name| {
             let read = |part| std::fs::read_to_string(dir.join(format!("{name}.{part}.yaml")));
@@ -121,12 +123,13 @@ impl CaseAnswer {
             .into_iter()
             .filter(|name| !self.0.contains_key(*name));
         let names = self.0.keys().map(String::as_str).chain(unlisted);
-        let differences = names.filter_map(|name| {
-            let expected = text(self, name);
-            let actual = text(actual, name);
-            (expected != actual).then(|| format!("{name} is {actual}, not {expected}"))
-        });
-        let differences: Vec<_> = differences.collect();
+        let differences: Vec<_> = names
+            .filter_map(|name| {
+                let expected = text(self, name);
+                let actual = text(actual, name);
+                (expected != actual).then(|| format!("{name} is {actual}, not {expected}"))
+            })
+            .collect();
         (!differences.is_empty()).then(|| differences.join("; "))
     }
 }

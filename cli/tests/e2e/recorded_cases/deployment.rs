@@ -131,8 +131,10 @@ impl CaseDeployment {
         let drained = wait_until("no listener is draining", DEADLINE, || async {
             for name in &self.dataplanes {
                 let filter = [("filter", "^listener_manager.total_.*_draining$")];
-                let stats = client.envoy_admin("default", name, "stats", &filter).await;
-                let stats = stats.map_err(|error| error.to_string())?;
+                let stats = client
+                    .envoy_admin("default", name, "stats", &filter)
+                    .await
+                    .map_err(|error| error.to_string())?;
                 if !stats.lines().all(|line| line.ends_with(": 0")) {
                     return Err(format!("{name}: {stats}"));
                 }

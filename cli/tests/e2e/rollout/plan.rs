@@ -41,8 +41,9 @@ fn route(name: &str, rules: &[Value]) -> Value {
 }
 
 fn routes(names: &[&str]) -> Vec<Value> {
-    let routes = names.iter();
-    let routes = routes.map(|name| route(name, &[rule(&format!("/{name}"), SERVICE)]));
+    let routes = names
+        .iter()
+        .map(|name| route(name, &[rule(&format!("/{name}"), SERVICE)]));
     routes.collect()
 }
 

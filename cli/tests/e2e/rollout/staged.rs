@@ -100,8 +100,9 @@ async fn kuma_zone_and_proxy_without_counters_are_named_and_not_counted() {
                 Err(format!("{status:?}"))
             }
         },
-    );
-    let status = status.await.unwrap();
+    )
+    .await
+    .unwrap();
     let north = in_zone(&status, "north");
     assert_eq!((status.stage, north.requests), (0, 0), "{status:?}");
     assert!(

@@ -39,8 +39,10 @@ async fn wait_for_form(deployment: &LocalDeployment, tree: bool, scoped: bool) {
     ] {
         let path = format!("/config_dump?resource={query}");
         wait_until(&format!("{field} is {expected}"), DEADLINE, || async {
-            let dump = deployment.envoy_admin("east", &path).await;
-            let dump = dump.map_err(|error| error.to_string())?;
+            let dump = deployment
+                .envoy_admin("east", &path)
+                .await
+                .map_err(|error| error.to_string())?;
             (dump.contains(field) == expected).then_some(()).ok_or(dump)
         })
         .await
@@ -164,8 +166,10 @@ async fn wait_for_table(deployment: &LocalDeployment, proxy: &str, prefix: &str,
         &format!("{prefix} has a table: {expected}"),
         DEADLINE,
         || async {
-            let dump = deployment.proxy_admin(proxy, path).await;
-            let dump = dump.map_err(|error| error.to_string())?;
+            let dump = deployment
+                .proxy_admin(proxy, path)
+                .await
+                .map_err(|error| error.to_string())?;
             let has_table = dump.contains(&format!("#{HOST}#{prefix}#"));
             (has_table == expected).then_some(()).ok_or(dump)
         },

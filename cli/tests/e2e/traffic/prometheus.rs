@@ -122,8 +122,10 @@ fn start_prometheus(deployment: &LocalDeployment) -> Child {
     let rule_file = layout.file("rules.yaml");
     fs::write(&rule_file, rules.collect::<Vec<_>>().join("\n")).unwrap();
     let nodes = (0..3).map(|node| layout.node_address(node));
-    let targets = nodes.chain((0..2).map(|zone| layout.zone_address(zone)));
-    let targets: Vec<_> = targets.map(|address| format!("{address}:5680")).collect();
+    let targets: Vec<_> = nodes
+        .chain((0..2).map(|zone| layout.zone_address(zone)))
+        .map(|address| format!("{address}:5680"))
+        .collect();
     let config = json!({
         "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
         "rule_files": [rule_file],

@@ -111,8 +111,8 @@ async fn gateway_sheds_load_instead_of_being_killed() {
         gateway.check().await.unwrap();
         let statistics = deployment
             .envoy_admin("east", "/stats?filter=rq_overload_close|cx_overload_reject")
-            .await;
-        let statistics = statistics.map_err(|error| error.to_string())?;
+            .await
+            .map_err(|error| error.to_string())?;
         let has_refused = statistics.lines().any(|line| !line.ends_with(": 0"));
         has_refused.then_some(()).ok_or(statistics)
     })

@@ -15,8 +15,10 @@ const EARLIER_RELEASE: &str = "cluster-version-1=return";
 /// has just restarted may not be reachable yet.
 pub(super) async fn finalize(local: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
-        let output = local.torii(&["global", "finalize-upgrade"], "").await;
-        let output = output.unwrap_or_else(|error| error.to_string());
+        let output = local
+            .torii(&["global", "finalize-upgrade"], "")
+            .await
+            .unwrap_or_else(|error| error.to_string());
         output.contains(expected).then_some(()).ok_or(output)
     })
     .await
@@ -53,8 +55,10 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     finalize(&local, "failed to read the version of node global-3").await;
     upgrade_node(&local, 2).await;
     wait_until("the status suggests finalizing", DEADLINE, || async {
-        let status = local.torii(&["status"], "").await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = local
+            .torii(&["status"], "")
+            .await
+            .map_err(|error| error.to_string())?;
         let is_pending =
             status.contains("cluster version 1") && status.contains("finalize-upgrade");
         is_pending.then_some(()).ok_or(status)

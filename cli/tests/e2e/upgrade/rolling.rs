@@ -41,8 +41,10 @@ conf: {{ connectTimeout: 5s }}
 /// Waits until the control plane has the first `count` markers.
 async fn wait_for_markers(client: &RestClient, count: usize) {
     wait_until("every acknowledged write is stored", DEADLINE, || async {
-        let items = client.list(&Timeout::DESCRIPTOR, Some("default")).await;
-        let items = items.map_err(|error| error.to_string())?;
+        let items = client
+            .list(&Timeout::DESCRIPTOR, Some("default"))
+            .await
+            .map_err(|error| error.to_string())?;
         let names: BTreeSet<_> = items.iter().map(|item| item["name"].as_str()).collect();
         let mut expected = (0..count).map(|number| format!("write-{number}"));
         let missing = expected.find(|name| !names.contains(&Some(name.as_str())));

@@ -46,9 +46,10 @@ impl CaSecrets {
             };
             resource.decode::<Mesh>().ok()
         });
-        let backend = spec.as_ref().and_then(mesh_ca::enabled_backend);
-        let backend =
-            backend.ok_or_else(|| fail("mtls.enabledBackend is not set, so it has no CA"))?;
+        let backend = spec
+            .as_ref()
+            .and_then(mesh_ca::enabled_backend)
+            .ok_or_else(|| fail("mtls.enabledBackend is not set, so it has no CA"))?;
         let ca =
             mesh_ca::parse_backend(mesh, 0, backend).map_err(|error| fail(&error.to_string()))?;
         match (ca.certificate, ca.key) {

@@ -240,10 +240,9 @@ impl Restore {
             ("config-file", &flags.config_file),
             ("ca-file", &flags.ca_file),
             ("token-file", &flags.token_file),
-        ];
-        let files = files
-            .into_iter()
-            .filter_map(|(flag, path)| Some((flag, path.as_ref()?.to_str()?)));
+        ]
+        .into_iter()
+        .filter_map(|(flag, path)| Some((flag, path.as_ref()?.to_str()?)));
         let context = flags.context.iter().map(|name| ("context", name.as_str()));
         let addresses = flags
             .address

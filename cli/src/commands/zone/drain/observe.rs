@@ -34,8 +34,10 @@ pub(super) struct DrainTraffic {
 
 impl DrainTraffic {
     fn describe(&self, zone: &str) -> String {
-        let route = self.busiest_route.as_ref();
-        let route = route.map_or_else(String::new, |route| format!(", mostly {route}"));
+        let route = self
+            .busiest_route
+            .as_ref()
+            .map_or_else(String::new, |route| format!(", mostly {route}"));
         match (self.rate, self.earlier_rate) {
             (0.0, _) => format!("{zone} gets no more requests"),
             (rate, 0.0) => format!("{zone} still gets {rate:.1} requests/s{route}"),
@@ -133,8 +135,9 @@ impl TrafficWatch<'_> {
                 ..query
             };
             let rows = order.client.traffic(&by_route).await?.rows;
-            let route = rows.first().and_then(|row| row.key.route.as_deref());
-            let route = route
+            let route = rows
+                .first()
+                .and_then(|row| row.key.route.as_deref())
                 .map(RouteName::parse)
                 .filter(|route| !route.kind.is_empty());
             traffic.busiest_route = route.map(|route| format!("{} {}", route.kind, route.name));
@@ -188,8 +191,11 @@ pub(super) fn describe_health(zone: &str, table: &[HostnameInZone]) -> String {
                 .insert(&entry.hostname);
         }
     }
-    let complete = by_zone.iter().filter(|(_, healthy)| **healthy == served);
-    let complete: Vec<_> = complete.map(|(zone, _)| *zone).collect();
+    let complete: Vec<_> = by_zone
+        .iter()
+        .filter(|(_, healthy)| **healthy == served)
+        .map(|(zone, _)| *zone)
+        .collect();
     let healthy: BTreeSet<_> = by_zone.values().flatten().collect();
     let elsewhere = if !complete.is_empty() {
         format!("; all are healthy in {}", complete.join(", "))
