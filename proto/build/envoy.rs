@@ -64,8 +64,11 @@ fn add_message(
     graph: &mut BTreeMap<String, Vec<String>>,
 ) {
     let name = format!("{scope}.{}", item.name());
-    let types = item.field.iter().map(|field| field.type_name());
-    let types = types.filter(|name| !name.is_empty());
+    let types = item
+        .field
+        .iter()
+        .map(|field| field.type_name())
+        .filter(|name| !name.is_empty());
     // A nested type depends on its parent, because it is generated as part of it.
     let dependencies = types.chain(parent).map(str::to_owned).collect();
     for inner in &item.enum_type {

@@ -59,8 +59,9 @@ fn main() -> Fallible<()> {
         Gateway::connect(runtime.block_on(deployment.gateway("east")?.id()), address)?,
         Gateway::connect(runtime.block_on(uncounted.id()), other_address)?,
     ];
-    let times = (0..rounds).map(|_| round(&mut gateways));
-    let times = times.collect::<Fallible<Vec<_>>>()?;
+    let times = (0..rounds)
+        .map(|_| round(&mut gateways))
+        .collect::<Fallible<Vec<_>>>()?;
 
     // The ratio means something only if exactly one of the gateways has counted.
     let client = deployment.client()?;

@@ -211,8 +211,8 @@ fn node_metadata() -> Struct {
         ("dataplane.dns.port", text("15054")),
         ("workdir", text("/w")),
         ("features", value(Kind::ListValue(ListValue { values }))),
-    ];
-    let fields = fields.map(|(key, value)| (key.to_owned(), value));
+    ]
+    .map(|(key, value)| (key.to_owned(), value));
     Struct {
         fields: fields.into_iter().collect(),
     }

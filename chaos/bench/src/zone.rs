@@ -50,8 +50,12 @@ impl SidecarZone {
         let mut options = options.nodes(1).zones(&[ZONE]).without_gateways();
         (options.net, options.apps) = (Some(net), false);
         let deployment = LocalDeployment::start(options).await?;
-        let pid = deployment.zone(ZONE)?.control_plane.id().await;
-        let pid = pid.ok_or("zone control plane is not running")?;
+        let pid = deployment
+            .zone(ZONE)?
+            .control_plane
+            .id()
+            .await
+            .ok_or("zone control plane is not running")?;
         deployment.apply(pods::MESH).await?;
         let replicas = || (0..proxies).map(|n| (n % workloads, 1 + n / workloads));
         let zone = Self {

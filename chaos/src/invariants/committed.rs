@@ -29,8 +29,10 @@ impl Invariant for CommittedLog {
                 if entry.position.index > committed.index {
                     break;
                 }
-                let recorded = self.entries.entry(entry.position.index);
-                let recorded = recorded.or_insert_with(|| entry.clone());
+                let recorded = self
+                    .entries
+                    .entry(entry.position.index)
+                    .or_insert_with(|| entry.clone());
                 if recorded != entry {
                     return Err(format!(
                         "{recorded:?} was committed, but node {} committed {entry:?}",

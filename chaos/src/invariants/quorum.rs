@@ -69,8 +69,11 @@ impl Quorum {
         {
             self.effective_membership = Some((index, voters.clone()));
         }
-        let holders = nodes.iter().filter(|node| has_on_disk(node, position));
-        let holders: BTreeSet<u64> = holders.map(|node| node.node).collect();
+        let holders: BTreeSet<u64> = nodes
+            .iter()
+            .filter(|node| has_on_disk(node, position))
+            .map(|node| node.node)
+            .collect();
         let effective_membership = self.effective_membership.iter().map(|(_, voters)| voters);
         let mut candidates = effective_membership.chain(later.into_values());
         if candidates.any(|voter_sets| is_quorum(&holders, nodes, voter_sets)) {

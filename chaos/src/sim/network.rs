@@ -242,8 +242,9 @@ impl Messages for Mailbox {
 
     fn stream(self: Arc<Self>, peer: Member, calls: BoxStream<'static, PeerRpc>) -> Replies {
         let stream = self.next_stream.fetch_add(1, Ordering::Relaxed);
-        let calls = calls.zip(futures::stream::iter(0..));
-        let calls = calls.map(move |(call, position)| self.send(&peer, call, (stream, position)));
+        let calls = calls
+            .zip(futures::stream::iter(0..))
+            .map(move |(call, position)| self.send(&peer, call, (stream, position)));
         calls.buffered(STREAM_WINDOW).boxed()
     }
 }

@@ -111,8 +111,10 @@ pub fn run(plan: &RunPlan) -> RunOutcome {
     outcome.violation = match result {
         Ok(check_result) => check_result.err(),
         Err(panic) => {
-            let text = panic.downcast_ref::<String>().cloned();
-            let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
+            let text = panic
+                .downcast_ref::<String>()
+                .cloned()
+                .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
             Some(InvariantViolation {
                 invariant: "no panics",
                 detail: text.unwrap_or_default(),

@@ -106,8 +106,9 @@ impl Port {
             }
             socket.connect(self.address).await
         };
-        let connected = tokio::time::timeout(IO_TIMEOUT, connect).await;
-        let connected = connected.map_err(|_| "timed out connecting".to_owned())?;
+        let connected = tokio::time::timeout(IO_TIMEOUT, connect)
+            .await
+            .map_err(|_| "timed out connecting".to_owned())?;
         connected.map_err(|error| error.to_string())
     }
 
@@ -129,8 +130,9 @@ impl Port {
     async fn tls_handshake(&self, tcp: TcpStream) -> Result<TlsStream<TcpStream>, String> {
         let tls = self.tls.as_ref().ok_or("port does not use TLS")?;
         let name = ServerName::from(self.address.ip());
-        let stream = tokio::time::timeout(IO_TIMEOUT, tls.connect(name, tcp)).await;
-        let stream = stream.map_err(|_| "timed out in the TLS handshake".to_owned())?;
+        let stream = tokio::time::timeout(IO_TIMEOUT, tls.connect(name, tcp))
+            .await
+            .map_err(|_| "timed out in the TLS handshake".to_owned())?;
         stream.map_err(|error| error.to_string())
     }
 

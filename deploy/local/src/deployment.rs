@@ -168,8 +168,11 @@ impl LocalDeployment {
     /// Fails if that does not happen within a minute.
     pub async fn wait_for_proxies(&self) -> Result<(), LocalError> {
         let written = self.status().await?;
-        let gateways = self.zones.iter().filter(|zone| zone.gateway.is_some());
-        let gateways = gateways.count();
+        let gateways = self
+            .zones
+            .iter()
+            .filter(|zone| zone.gateway.is_some())
+            .count();
         let timeout = Duration::from_secs(60);
         wait_until("all proxies have the latest revision", timeout, || async {
             let status = self.status().await.map_err(|error| error.to_string())?;
@@ -231,8 +234,10 @@ impl LocalDeployment {
                 let name = leader
                     .map(|node| node.name.as_str())
                     .ok_or("no node reports being the leader")?;
-                let index = self.globals.iter().position(|server| server.name() == name);
-                let index = index
+                let index = self
+                    .globals
+                    .iter()
+                    .position(|server| server.name() == name)
                     .ok_or_else(|| format!("leader {name} is not a node of this deployment"))?;
                 match self.globals.get(index) {
                     Some(server) if server.is_running().await => Ok(index),

@@ -368,8 +368,8 @@ fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), L
         let temp_dir = tempfile::Builder::new()
             .permissions(fs::Permissions::from_mode(0o700))
             .prefix("torii-demo-")
-            .tempdir();
-        let temp_dir = temp_dir.map_err(|error| write_error(&parent, &error))?;
+            .tempdir()
+            .map_err(|error| write_error(&parent, &error))?;
         return Ok((temp_dir.path().to_owned(), Some(temp_dir)));
     };
     let dir = std::path::absolute(requested).map_err(|error| write_error(requested, &error))?;

@@ -69,8 +69,9 @@ mod tests {
         let error = wait_until::<(), _>("ready", Duration::from_millis(60), || async {
             Err("starting".to_owned())
         })
-        .await;
-        let error = error.unwrap_err().to_string();
+        .await
+        .unwrap_err()
+        .to_string();
         assert!(
             error.contains("ready") && error.contains("starting"),
             "{error}"

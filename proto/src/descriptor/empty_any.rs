@@ -92,8 +92,10 @@ pub(super) fn insert_json_placeholders(descriptor: &MessageDescriptor, json: &mu
         return;
     };
     if descriptor.full_name() == ANY {
-        let name = fields.get("@type").and_then(Value::as_str);
-        let name = name.and_then(|url| Some(url.rsplit_once('/')?.1));
+        let name = fields
+            .get("@type")
+            .and_then(Value::as_str)
+            .and_then(|url| Some(url.rsplit_once('/')?.1));
         if let Some(inner) =
             name.and_then(|name| descriptor.parent_pool().get_message_by_name(name))
         {

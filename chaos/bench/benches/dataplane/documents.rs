@@ -40,11 +40,10 @@ pub(crate) fn services(count: usize, address: Ipv4Addr) -> (String, String) {
         )
     });
     let dataplanes = groups(count).map(|(group, routes)| {
-        let inbounds = routes.map(|route| {
+        let inbounds: String = routes.map(|route| {
             let port = 10_000 + route;
             format!("  - {{port: {port}, tags: {{kuma.io/service: service-{route}, kuma.io/protocol: http}}}}\n")
-        });
-        let inbounds: String = inbounds.collect();
+        }).collect();
         format!("type: Dataplane\nmesh: default\nname: services-{group}\nnetworking:\n  address: {address}\n  inbound:\n{inbounds}")
     });
     (join(routes), join(dataplanes))

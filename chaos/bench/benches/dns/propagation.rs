@@ -111,8 +111,7 @@ impl Fixture {
             .await?;
         // The proxy's initial token is valid only for the first service name.
         let services = 0..=last_service(env_number("TORII_BENCH_CHANGES", CHANGES));
-        let services = services.map(|n| format!("shelf-{n}"));
-        let services: Vec<String> = services.collect();
+        let services: Vec<String> = services.map(|n| format!("shelf-{n}")).collect();
         let claims = DataplaneTokenRequest {
             mesh: "names".to_owned(),
             tags: Some([("kuma.io/service".to_owned(), services)].into()),

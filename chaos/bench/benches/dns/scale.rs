@@ -82,11 +82,17 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     options.net = Some(NET);
     options.apps = false;
     let deployment = LocalDeployment::start(options).await?;
-    let zone_pid = deployment.zone(ZONE)?.control_plane.id().await;
-    let zone_pid = zone_pid.ok_or("zone control plane is not running")?;
+    let zone_pid = deployment
+        .zone(ZONE)?
+        .control_plane
+        .id()
+        .await
+        .ok_or("zone control plane is not running")?;
 
-    let documents = (0..names).map(|service| instance_dataplane(service, 0));
-    let documents: Vec<String> = documents.chain((0..proxies).map(proxy_dataplane)).collect();
+    let documents: Vec<String> = (0..names)
+        .map(|service| instance_dataplane(service, 0))
+        .chain((0..proxies).map(proxy_dataplane))
+        .collect();
     for batch in documents.chunks(BATCH_SIZE) {
         let client = deployment.zone_client(ZONE)?;
         client
@@ -197,8 +203,10 @@ async fn wait_for_vips(deployment: &LocalDeployment, names: usize) -> Result<(),
     let last = ["get", "hostnames", &last, "-o", "json"];
     let all_allocated = || async {
         for args in [&first, &last] {
-            let output = deployment.torii_in(ZONE, args, "").await;
-            let output = output.map_err(|error| error.to_string())?;
+            let output = deployment
+                .torii_in(ZONE, args, "")
+                .await
+                .map_err(|error| error.to_string())?;
             if !output.contains("240.") {
                 return Err(output);
             }

@@ -150,8 +150,9 @@ impl Fleet {
     /// costs the global node nothing.
     pub(crate) async fn wait_for_real(&self, change: &RouteChange) -> Fallible<()> {
         let has_change = async |zone: &RestClient| {
-            let route = zone.get(&MeshGatewayRoute::DESCRIPTOR, "default", "route-0");
-            let route = route.await;
+            let route = zone
+                .get(&MeshGatewayRoute::DESCRIPTOR, "default", "route-0")
+                .await;
             route.is_ok_and(|route| route.to_string().contains(&change.path))
         };
         let zones = self.real.iter().map(|zone| {

@@ -101,8 +101,9 @@ const KEYS: [[&str; 3]; 10] = [
 type Figures = Vec<(&'static str, f64)>;
 
 pub(crate) fn main() -> Fallible<()> {
-    let before = std::env::var_os("TORII_BENCH_AGAINST").map(PathBuf::from);
-    let before = before.ok_or("TORII_BENCH_AGAINST is not set: run `make bench-scale`")?;
+    let before = std::env::var_os("TORII_BENCH_AGAINST")
+        .map(PathBuf::from)
+        .ok_or("TORII_BENCH_AGAINST is not set: run `make bench-scale`")?;
     let candidates = [torii_testing::torii_binary(), before];
     let rounds = env_number("TORII_BENCH_ROUNDS", 5).max(1);
     let routes = env_number("TORII_BENCH_ROUTES", 5000).max(MISSED_CHANGES);
@@ -347,18 +348,21 @@ impl Site {
     async fn apply(&self, numbers: Range<usize>, version: usize) -> Fallible<()> {
         let client = self.local.client()?;
         for batch in Vec::from_iter(numbers).chunks(BATCH_SIZE) {
-            let documents = batch.iter().map(|number| {
-                let (hostname, prefix) = self.location(*number, version);
-                let route = self.api.route(&RouteSpec {
-                    name: &format!("route-{number}"),
-                    gateway: GATEWAY,
-                    hostname: &hostname,
-                    prefix: &prefix,
-                    backend: BACKEND,
-                });
-                route.to_string()
-            });
-            let documents = documents.collect::<Vec<_>>().join("\n---\n");
+            let documents = batch
+                .iter()
+                .map(|number| {
+                    let (hostname, prefix) = self.location(*number, version);
+                    let route = self.api.route(&RouteSpec {
+                        name: &format!("route-{number}"),
+                        gateway: GATEWAY,
+                        hostname: &hostname,
+                        prefix: &prefix,
+                        backend: BACKEND,
+                    });
+                    route.to_string()
+                })
+                .collect::<Vec<_>>()
+                .join("\n---\n");
             client
                 .apply(documents, |index, _| index.to_string())
                 .await?;

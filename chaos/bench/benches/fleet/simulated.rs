@@ -256,11 +256,13 @@ async fn download(
         Storage::Resume(stored) => Some(stored.get(name).unwrap_or(&empty)),
         _ => None,
     };
-    let subscriptions = kuma::zone_types().into_iter().map(|name| {
-        let offer = stored(&name).map(Offer::digests);
-        request(name, String::new(), offer)
-    });
-    let subscriptions: Vec<_> = subscriptions.collect();
+    let subscriptions: Vec<_> = kuma::zone_types()
+        .into_iter()
+        .map(|name| {
+            let offer = stored(&name).map(Offer::digests);
+            request(name, String::new(), offer)
+        })
+        .collect();
     stream.outgoing.send(subscriptions.concat().into())?;
     let mut received = Confirmed::default();
     let mut acks = Vec::new();
@@ -335,16 +337,18 @@ struct GrpcStream {
 impl GrpcStream {
     async fn open(channel: Channel, path: &str, headers: MetadataMap) -> Result<Self, Status> {
         let (outgoing, chunks) = mpsc::unbounded_channel();
-        let frames = UnboundedReceiverStream::new(chunks);
-        let frames = frames.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
+        let frames = UnboundedReceiverStream::new(chunks)
+            .map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
         let mut request = http::Request::post(path)
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(Body::new(StreamBody::new(frames)))
             .map_err(|error| Status::from_error(error.into()))?;
         request.headers_mut().extend(headers.into_headers());
-        let response = channel.oneshot(request).await;
-        let response = response.map_err(|error| Status::from_error(error.into()))?;
+        let response = channel
+            .oneshot(request)
+            .await
+            .map_err(|error| Status::from_error(error.into()))?;
         match Status::from_header_map(response.headers()) {
             Some(status) => Err(status),
             None => Ok(Self {

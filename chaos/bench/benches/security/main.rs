@@ -49,8 +49,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let limit = getrlimit(Resource::Nofile);
     let current = limit.maximum;
     setrlimit(Resource::Nofile, Rlimit { current, ..limit })?;
-    let changes = std::env::var("TORII_BENCH_CHANGES").ok();
-    let changes = changes.and_then(|text| text.parse().ok()).unwrap_or(200);
+    let changes = std::env::var("TORII_BENCH_CHANGES")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(200);
     let runtime = Runtime::new()?;
     let deployment = runtime.block_on(start())?;
 
@@ -65,8 +67,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let after = usage(&runtime, &deployment)?;
     let quiet_growth = growth(&start, &before);
     let attack_growth = growth(&before, &after);
-    let net_growth = attack_growth.iter().zip(&quiet_growth);
-    let net_growth = net_growth.map(|(all, quiet_growth)| all - quiet_growth.max(0.0));
+    let net_growth = attack_growth
+        .iter()
+        .zip(&quiet_growth)
+        .map(|(all, quiet_growth)| all - quiet_growth.max(0.0));
 
     let mut results = BTreeMap::from([
         ("rss_growth_mib", net_growth.fold(0.0, f64::max)),

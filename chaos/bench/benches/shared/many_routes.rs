@@ -16,8 +16,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts a deployment, and a gateway that serves `routes` routes.
 pub(crate) async fn start(api: RouteApi, routes: usize) -> BenchResult<(LocalDeployment, Server)> {
-    let binary = std::env::var_os("TORII_BENCH_BINARY");
-    let binary = binary.map_or_else(torii_testing::torii_binary, PathBuf::from);
+    let binary = std::env::var_os("TORII_BENCH_BINARY")
+        .map_or_else(torii_testing::torii_binary, PathBuf::from);
     let options = LocalOptions::new(&binary)
         .mesh_gateway()
         .envoy(&torii_testing::envoy());

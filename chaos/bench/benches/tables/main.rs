@@ -56,8 +56,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
     let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
-    let changes = std::env::var("TORII_BENCH_CHANGES").ok();
-    let changes = changes.and_then(|text| text.parse().ok()).unwrap_or(40);
+    let changes = std::env::var("TORII_BENCH_CHANGES")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(40);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

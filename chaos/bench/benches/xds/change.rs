@@ -147,8 +147,9 @@ impl Stream {
                     return Ok((message, received_at));
                 }
             }
-            let frame = tokio::time::timeout(RESPONSE_TIMEOUT, self.body.frame()).await?;
-            let frame = frame.ok_or("stream closed")??;
+            let frame = tokio::time::timeout(RESPONSE_TIMEOUT, self.body.frame())
+                .await?
+                .ok_or("stream closed")??;
             received_at = Instant::now();
             if let Ok(data) = frame.into_data() {
                 self.buffer.extend_from_slice(&data);

@@ -59,8 +59,11 @@ pub(crate) fn documents(routes: usize, services: usize) -> Vec<String> {
 
 /// Parses a document into a stored resource.
 pub(crate) fn parse_resource(document: &str) -> Result<Arc<Resource>, Box<dyn Error>> {
-    let parsed = universal::parse(document, "bench")?;
-    let parsed = parsed.into_iter().next().ok_or("empty document")?.resource;
+    let parsed = universal::parse(document, "bench")?
+        .into_iter()
+        .next()
+        .ok_or("empty document")?
+        .resource;
     Ok(Arc::new(Resource {
         key: parsed.key,
         labels: parsed.labels,

@@ -26,8 +26,8 @@ pub(super) async fn run(targets: &Targets, count: usize) -> HeldConnections {
             },
         ),
         ("accessLogSocketPath", text(&log_path.display().to_string())),
-    ];
-    let fields = fields.map(|(name, value)| (name.to_owned(), value));
+    ]
+    .map(|(name, value)| (name.to_owned(), value));
     let first_request = DeltaDiscoveryRequest {
         node: Some(Node {
             id: "default.gateway-east".to_owned(),

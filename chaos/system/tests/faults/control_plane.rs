@@ -143,8 +143,10 @@ async fn wait_for_status(
     condition: impl Fn(&Status) -> bool,
 ) {
     wait_until(description, DEADLINE, || async {
-        let status = deployment.status().await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = deployment
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let holds = condition(&status);
         holds.then_some(()).ok_or_else(|| format!("{status:?}"))
     })

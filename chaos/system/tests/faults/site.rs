@@ -121,8 +121,10 @@ impl TwoZoneSite {
                 let (kind, body) = proxy_resource(&deployment, &links, zone, role);
                 let name = process.name();
                 let document = format!("type: {kind}\nname: {name}\n{body}\n");
-                let server = deployment.stopped_proxy(zone_name, &name, &document).await;
-                let server = server.unwrap();
+                let server = deployment
+                    .stopped_proxy(zone_name, &name, &document)
+                    .await
+                    .unwrap();
                 let xds = links.address(Link::AgentToZone { zone, role });
                 server.set_flag("--cp-address", &format!("https://{xds}"));
                 server.set_flag("--drain-time", "3s");
@@ -174,8 +176,11 @@ impl TwoZoneSite {
         for process in SiteProcess::all() {
             self.check_ready(process).await?;
         }
-        let status = self.deployment.status().await;
-        let status = status.map_err(|error| error.to_string())?;
+        let status = self
+            .deployment
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         for name in ZONES {
             let zone = status.zones.iter().find(|zone| zone.name == name);
             let zone = zone.ok_or_else(|| format!("zone {name} is missing from the status"))?;

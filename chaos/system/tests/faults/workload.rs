@@ -207,8 +207,10 @@ impl Observations {
 async fn request(client: &reqwest::Client, url: &str) -> Result<Success, String> {
     let cause = |error: reqwest::Error| torii_client::root_cause(&error);
     let response = client.get(url).send().await.map_err(cause)?;
-    let change = response.headers().get(CHANGE_HEADER);
-    let change = change.map_or(0, |value| value.to_str().unwrap().parse().unwrap());
+    let change = response
+        .headers()
+        .get(CHANGE_HEADER)
+        .map_or(0, |value| value.to_str().unwrap().parse().unwrap());
     let status = response.status();
     let body = response.text().await.map_err(cause)?;
     match status.as_u16() {

@@ -192,8 +192,10 @@ impl Round<'_> {
         let name = self.name("envoy");
         let deployment = &self.site.deployment;
         let document = self.sidecar(&name).0.to_string();
-        let agent = deployment.stopped_proxy(ZONES[self.zone], &name, &document);
-        let agent = agent.await.unwrap();
+        let agent = deployment
+            .stopped_proxy(ZONES[self.zone], &name, &document)
+            .await
+            .unwrap();
         agent.set_flag("--drain-time", "1s");
         agent.start().await.unwrap();
         wait_until("the new Envoy is configured", DEADLINE, || async {

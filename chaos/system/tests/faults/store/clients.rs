@@ -375,8 +375,11 @@ impl Client {
     }
 
     async fn execute(&mut self, node: usize, key: String, action: ClientOp) {
-        let etag = self.cache.get(&key).map(|(_, etag)| etag.clone());
-        let etag = etag.unwrap_or_default();
+        let etag = self
+            .cache
+            .get(&key)
+            .map(|(_, etag)| etag.clone())
+            .unwrap_or_default();
         let (outcome, response) = self.shared.execute(node, &key, action.clone(), &etag).await;
         let value = match (action, outcome) {
             (ClientOp::Put(value) | ClientOp::Swap { value, .. }, ClientResult::Done) => {

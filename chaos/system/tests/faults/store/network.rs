@@ -115,8 +115,10 @@ impl Drop for Network {
 
 fn ip(arguments: &str) -> Result<(), String> {
     let failed = |reason: &str| format!("ip {arguments}: {}", reason.trim());
-    let output = Command::new("ip").args(arguments.split(' ')).output();
-    let output = output.map_err(|error| failed(&error.to_string()))?;
+    let output = Command::new("ip")
+        .args(arguments.split(' '))
+        .output()
+        .map_err(|error| failed(&error.to_string()))?;
     if output.status.success() {
         Ok(())
     } else {

@@ -89,8 +89,10 @@ impl Register {
                 .as_ref()
                 .map_or(0, |stored| stored_change(&stored.body)),
         );
-        let condition = stored.as_ref().map(|stored| Condition::Etag(&stored.etag));
-        let condition = condition.unwrap_or(Condition::Absent);
+        let condition = stored
+            .as_ref()
+            .map(|stored| Condition::Etag(&stored.etag))
+            .unwrap_or(Condition::Absent);
         let change = {
             let mut state = self.state.lock().unwrap();
             state.last_attempt += 1;

@@ -86,8 +86,9 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE])).await;
-        let deployment = deployment.unwrap();
+        let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE]))
+            .await
+            .unwrap();
         let ports = Ports::new(&deployment);
         let layout = deployment.layout();
         let server = |port, name: &str| Server {

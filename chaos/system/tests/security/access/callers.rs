@@ -154,8 +154,10 @@ impl Callers {
         let secrets = torii_resource::registry::by_name("Secret").unwrap();
         assert_eq!(secrets.descriptor.scope, Scope::Mesh);
         wait_until("the revocations reach the zone", DEADLINE, || async {
-            let items = zone.list(&secrets.descriptor, Some("default")).await;
-            let items = items.map_err(|error| error.to_string())?;
+            let items = zone
+                .list(&secrets.descriptor, Some("default"))
+                .await
+                .map_err(|error| error.to_string())?;
             let is_revocation_list =
                 |item: &Value| item["name"] == "dataplane-token-revocations-default";
             let found = items.iter().any(is_revocation_list);

@@ -112,8 +112,8 @@ impl ApiClient {
         let fields = fields
             .iter()
             .copied()
-            .chain(csrf.map(|(_, token)| ("csrf", &**token)));
-        let fields = fields.map(|(name, value)| format!("{name}={}", encode_segment(value)));
+            .chain(csrf.map(|(_, token)| ("csrf", &**token)))
+            .map(|(name, value)| format!("{name}={}", encode_segment(value)));
         let form = "application/x-www-form-urlencoded";
         let body = fields.collect::<Vec<_>>().join("&");
         read(self.open(&Method::POST, path, form, &body).await).await

@@ -106,9 +106,8 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
     ] {
         let routes = ROUTES
             .iter()
-            .filter(|(served_by, ..)| served_by.includes(port));
-        let routes =
-            routes.map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
+            .filter(|(served_by, ..)| served_by.includes(port))
+            .map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
         let to_request =
             |(method, route, action): (Method, String, Action), all_callers| AccessRequest {
                 port,

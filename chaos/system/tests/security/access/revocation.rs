@@ -48,8 +48,10 @@ async fn open_stream(port: &Port, path: &str, token: &str, first: Option<Vec<u8>
                 .unwrap()
         }
     };
-    let response = tokio::time::timeout(DEADLINE, connection.send(request)).await;
-    let response = response.unwrap().unwrap();
+    let response = tokio::time::timeout(DEADLINE, connection.send(request))
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(response.status(), 200, "{path}: {response:?}");
     let status = response.headers().get("grpc-status");
     assert_eq!(status, None, "{path}: {response:?}");
@@ -140,8 +142,11 @@ async fn long_lived_streams_close_when_token_is_revoked() {
             .push(open_stream(&ports.port(ServerPort::Kds), &path, &zone, Some(Vec::new())).await);
     }
 
-    let closed_early = streams.iter().filter(|stream| stream.closed.is_finished());
-    let closed_early: Vec<_> = closed_early.map(|stream| &stream.path).collect();
+    let closed_early: Vec<_> = streams
+        .iter()
+        .filter(|stream| stream.closed.is_finished())
+        .map(|stream| &stream.path)
+        .collect();
     assert!(
         closed_early.is_empty(),
         "streams closed before the revocation: {closed_early:?}"

@@ -51,8 +51,9 @@ fn console_operations() -> BTreeSet<String> {
     let source = read_file("../../common/console/src/pages.rs");
     let routes = source.split(".route(").skip(1).flat_map(|route| {
         let path = route.split('"').nth(1).unwrap();
-        let methods = ["get(", "post(", "put(", "delete("].into_iter();
-        let methods = methods.filter(move |call| route.contains(call));
+        let methods = ["get(", "post(", "put(", "delete("]
+            .into_iter()
+            .filter(move |call| route.contains(call));
         methods.map(move |call| format!("{} {path}", call.trim_end_matches('(').to_uppercase()))
     });
     routes.collect()
@@ -170,8 +171,8 @@ impl User {
         // A response may repeat what the request has.
         let request = format!("{} {}", case.path, case.body);
         let markers = MARKERS.iter().chain(&SECRET_MARKERS);
-        let found = markers.filter(|marker| !request.contains(**marker));
-        let found: Vec<_> = found
+        let found: Vec<_> = markers
+            .filter(|marker| !request.contains(**marker))
             .filter_map(|marker| Some((marker, reply.text.find(marker)?)))
             .collect();
         for (marker, offset) in &found {
@@ -197,8 +198,9 @@ impl User {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_gets_only_its_operations_and_nothing_of_other_team() {
-    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE])).await;
-    let deployment = deployment.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE]))
+        .await
+        .unwrap();
     let ports = Ports::new(&deployment);
     let servers = [
         ("global", ports.port(ServerPort::Global(Transport::Secure))),

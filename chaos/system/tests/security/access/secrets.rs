@@ -149,8 +149,9 @@ impl SecretsFixture {
             type_url: "type.googleapis.com/envoy.config.cluster.v3.Cluster".into(),
             ..DiscoveryRequest::default()
         };
-        let frames = [request, clusters].map(|request| request.encode_to_vec());
-        let frames = frames.map(|bytes| grpc_frame(&bytes, bytes.len()));
+        let frames = [request, clusters]
+            .map(|request| request.encode_to_vec())
+            .map(|bytes| grpc_frame(&bytes, bytes.len()));
         let connection = self.xds.connect().await.unwrap();
         let request = connection
             .grpc_request(&format!("/{ADS}/StreamAggregatedResources"))
@@ -271,8 +272,8 @@ async fn token_cannot_take_over_running_or_precreated_gateway() {
         .await;
     let running = fixture
         .connect(&running_token, "running", Some(EDGE_SHOP))
-        .await;
-    let running = running.unwrap();
+        .await
+        .unwrap();
     let applied = dataplane("applied", EDGE_SHOP);
     deployment
         .torii_in(ZONE, &["apply", "-f", "-"], &applied)
@@ -346,16 +347,18 @@ async fn untyped_token_loses_its_stream_when_wildcard_selector_starts_to_match()
         .await;
     let waiting = fixture
         .connect(&token, "web-1", Some((BUILTIN, "web", None)))
-        .await;
-    let waiting = waiting.unwrap();
+        .await
+        .unwrap();
     let token = fixture
         .token(json!({"tags": {"kuma.io/service": ["edge"]}}))
         .await;
     let edge = fixture.connect(&token, "edge-1", Some(EDGE)).await.unwrap();
 
     fixture.apply_gateway("all", "{kuma.io/service: '*'}").await;
-    let message = tokio::time::timeout(DEADLINE, waiting.ended).await;
-    let message = message.unwrap().unwrap();
+    let message = tokio::time::timeout(DEADLINE, waiting.ended)
+        .await
+        .unwrap()
+        .unwrap();
     assert!(
         message.contains("cannot serve MeshGateway all"),
         "{message}"

@@ -50,8 +50,9 @@ pub(super) async fn send(ports: &Ports, token: &str, proxy: &str, frame: &[u8]) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unserved_names_count_as_other_and_bad_reports_get_error() {
-    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE])).await;
-    let deployment = deployment.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE]))
+        .await
+        .unwrap();
     let resources = [torii_local::gateway(), torii_local::route()];
     deployment.apply(&resources.join("---\n")).await.unwrap();
     let proxy = torii_local::gateway_dataplane("reporter", [10, 0, 0, 1].into());
