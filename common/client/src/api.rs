@@ -1,5 +1,7 @@
 //! REST calls for resources, status and inspection.
 
+mod explain;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -8,9 +10,7 @@ use http::header::{HeaderValue, IF_MATCH};
 use serde::Serialize;
 use serde_json::Value;
 use torii_api_types::batch::{AppliedBatch, AppliedDocument};
-use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
 use torii_api_types::inspect::ServiceInsight;
-use torii_api_types::proxy_config::ProxyConfig;
 use torii_api_types::resources::{ResourceList, WriteResponse};
 use torii_api_types::status::{SecretPlacement, Status};
 use torii_resource::Outcome;
@@ -393,49 +393,6 @@ impl RestClient {
     /// Fails if the request is rejected, for example by a zone control plane.
     pub async fn secret_placements(&self) -> Result<Vec<SecretPlacement>, ClientError> {
         self.call(HttpRequest::get("/torii/secrets")).await
-    }
-
-    /// Returns the Envoy configuration generated for a proxy.
-    ///
-    /// # Errors
-    /// Fails if the proxy is not connected or its zone is unreachable.
-    pub async fn proxy_config(&self, mesh: &str, name: &str) -> Result<ProxyConfig, ClientError> {
-        let path = format!(
-            "/torii/proxies/{}/{}/config",
-            encode_segment(mesh),
-            encode_segment(name)
-        );
-        self.call(HttpRequest::get(path)).await
-    }
-
-    /// Explains how a gateway handles a request. On the global control plane, `zone` selects among
-    /// zones that run the gateway.
-    ///
-    /// # Errors
-    /// Fails if the gateway is ambiguous or its zone is unreachable.
-    pub async fn explain(
-        &self,
-        query: &ExplainRequest,
-        zone: Option<&str>,
-    ) -> Result<Explanation, ClientError> {
-        let path = match zone {
-            Some(zone) => format!("/torii/explain?zone={}", encode_segment(zone)),
-            None => "/torii/explain".to_owned(),
-        };
-        self.call(HttpRequest::idempotent_post(path).json(query)?)
-            .await
-    }
-
-    /// Explains how a sidecar handles an outbound request from its application.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not exist or its zone is unreachable.
-    pub async fn explain_outbound(
-        &self,
-        query: &OutboundQuery,
-    ) -> Result<OutboundExplanation, ClientError> {
-        let request = HttpRequest::idempotent_post("/torii/explain/client");
-        self.call(request.json(query)?).await
     }
 
     /// Makes a zone forget its previous global control plane and sync from the one it is now
