@@ -97,7 +97,7 @@ impl FailoverWatch {
                 history.measure(requests, failed);
                 continue;
             }
-            history.judge(requests, failed);
+            history.record_exposed(requests, failed);
             for target in reached {
                 if let Some(errors) = history.errors(&target.gateway, &target.zone)
                     && errors.failed as f64 > ceiling * errors.requests as f64

@@ -46,7 +46,7 @@ impl FailoverHistory {
     }
 
     /// Adds a second in which it could.
-    pub fn judge(&mut self, requests: u64, failed: u64) {
+    pub fn record_exposed(&mut self, requests: u64, failed: u64) {
         let burst = &mut self.burst;
         burst.requests = burst.requests.saturating_add(requests);
         burst.failed = burst.failed.saturating_add(failed);
@@ -132,7 +132,7 @@ mod tests {
         let mut history = FailoverHistory::default();
         history.measure(100, baseline);
         for failed in seconds {
-            history.judge(100, *failed);
+            history.record_exposed(100, *failed);
         }
         let errors = history.errors(&ResourceKey::new("Gateway", "", "edge.shop"), "west");
         let east = RolloutZoneStatus {
