@@ -15,8 +15,8 @@ CLUSTER_LANE = "cluster"
 # Most suites of this lane share target/edge and target/tools/edge.
 PROCESS_LANE = "processes"
 
-# The build of the version from which a suite upgrades, with cached dependencies.
-OLD_VERSION_SECONDS = 720
+# The build of the version from which a suite upgrades: about 12 minutes with cached dependencies, plus a margin.
+OLD_VERSION_SECONDS = 900
 
 # This file changes with the version of Envoy.
 ENVOY = "deploy/package/download-envoy.sh"
@@ -52,8 +52,6 @@ RUN_PRODUCT = (
     "chaos/product/run.py ${SEED:+--seed=$SEED} ${HISTORIES:+--histories=$HISTORIES} ${MINUTES:+--minutes=$MINUTES} "
     "${HISTORY:+--history $HISTORY} ${KNOWN:+--known $KNOWN} $ARGS"
 )
-# This is the oldest commit that can be upgraded.
-RUN_ROLLOUT_UPGRADE = 'CARGO="$CARGO" cli/tests/e2e/upgrade/run.sh 24807157 rollouts'
 RUN_MANIFESTS = f"TORII_GATEWAY_API_SOURCE=$(chaos/kubernetes/install-gateway-api source) {TEST} conformance gateway_api::manifests -- --ignored"
 # Naming the binary keeps `make` from using an Envoy on PATH.
 OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
@@ -387,14 +385,6 @@ SUITES = [
     rollouts("gate", "test_gate", "bad changes"),
     rollouts("changes", "test_changes", "good changes"),
     rollouts("faults", "not (test_gate or test_changes)", "faults and commands"),
-    Suite(
-        "rollout-upgrade",
-        "staged rollouts beside a version that has none (builds it, unless TORII_UPGRADE_FROM=binary)",
-        RUN_ROLLOUT_UPGRADE,
-        inputs=f"{ROLLOUTS} cli/tests/e2e/upgrade*",
-        seconds=180,
-        setup_seconds=OLD_VERSION_SECONDS,
-    ),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
     scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),
@@ -538,7 +528,7 @@ SELECTIONS = [
         "rollout",
         "route tests, plans and staged rollouts (CASE=expression; MINUTES=2 of backend outage; BIN_DIR=directory)",
         f'{{ [ -n "$CASE" ] || {TEST} e2e rollout:: -- --include-ignored --nocapture; }} && '
-        f'{RUN_ROLLOUTS} "$CASE" && {{ [ -n "$CASE" ] || {RUN_ROLLOUT_UPGRADE}; }}',
+        f'{RUN_ROLLOUTS} "$CASE"',
         needs=("root", "nftables"),
     ),
 ]

@@ -2,7 +2,7 @@
 
 mod plan;
 mod route_tests;
-pub(crate) mod staged;
+mod staged;
 
 use std::path::Path;
 

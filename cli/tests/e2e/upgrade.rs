@@ -2,7 +2,6 @@
 
 mod cluster_version;
 mod rolling;
-mod rollouts;
 mod stable;
 
 use std::fs;

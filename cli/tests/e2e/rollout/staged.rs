@@ -11,17 +11,13 @@ use crate::recorded::{message, messages};
 use crate::{DEADLINE, with_envoy};
 
 /// One stage in all zones, and a pause.
-pub(crate) const STRATEGY: &str = "{type: RolloutStrategy, name: default, \
+const STRATEGY: &str = "{type: RolloutStrategy, name: default, \
     spec: {baseline: 5s, minRequests: 5, stages: [{bake: 5s}, {pause: true}]}}";
 /// A busy host raises the expected signals.
-pub(crate) const START: [&str; 5] = ["apply", "-f", "-", "--rollout", "--expect=slow,silent"];
+const START: [&str; 5] = ["apply", "-f", "-", "--rollout", "--expect=slow,silent"];
 
 /// Sends requests to the gateway in west until the only rollout has a phase at a stage.
-pub(crate) async fn wait_for(
-    local: &LocalDeployment,
-    phase: RolloutPhase,
-    stage: usize,
-) -> RolloutStatus {
+async fn wait_for(local: &LocalDeployment, phase: RolloutPhase, stage: usize) -> RolloutStatus {
     let rest = local.client().unwrap();
     wait_until(
         &format!("stage {stage} is {phase}"),
@@ -45,7 +41,7 @@ pub(crate) async fn wait_for(
     .unwrap()
 }
 
-pub(crate) fn in_zone<'a>(status: &'a RolloutStatus, zone: &str) -> &'a RolloutZoneStatus {
+fn in_zone<'a>(status: &'a RolloutStatus, zone: &str) -> &'a RolloutZoneStatus {
     status
         .zones
         .iter()

@@ -13,7 +13,7 @@ const EARLIER_RELEASE: &str = "cluster-version-1=return";
 
 /// Runs `torii global finalize-upgrade` until its output or error contains `expected`. A node that
 /// has just restarted may not be reachable yet.
-pub(super) async fn finalize(local: &LocalDeployment, expected: &str) {
+async fn finalize(local: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
         let output = local
             .torii(&["global", "finalize-upgrade"], "")

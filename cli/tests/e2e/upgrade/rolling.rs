@@ -19,7 +19,7 @@ use crate::{DEADLINE, binary, with_envoy, without_envoy};
 
 const HOST: Option<&str> = Some("foo.example.com");
 
-pub(super) fn earlier_binary() -> PathBuf {
+fn earlier_binary() -> PathBuf {
     let path = std::env::var_os("TORII_UPGRADE_FROM");
     path.expect("TORII_UPGRADE_FROM must be an earlier binary")
         .into()

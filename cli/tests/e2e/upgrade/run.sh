@@ -1,15 +1,15 @@
 #!/bin/sh
-# Usage: run.sh [COMMIT [MODULE]]
+# Usage: run.sh [COMMIT]
 #
 # Builds COMMIT, and tests an upgrade from it to the working tree. The default is the latest release before HEAD, or else the
 # oldest commit that can be upgraded. Its binary is kept beside the cache of .ci/dependencies.
 #
-# TORII_UPGRADE_FROM selects a binary instead of building one. MODULE selects other tests than those of rolling.rs.
+# TORII_UPGRADE_FROM selects a binary instead of building one.
 set -eu
 cd "$(dirname "$0")/../../../.."
 cargo=${CARGO:-cargo}
-# This commit ends the removal of formats and names that were never released.
-first=24807157
+# This commit supports only cluster version 3, so the upgrade from it raises the version.
+first=757e7d24
 if ! git cat-file -e "$first^{commit}" 2> /dev/null; then
     echo "commit $first not found: run \`git fetch --unshallow\`" >&2
     exit 1
@@ -43,4 +43,4 @@ fi
 TORII_UPGRADE_FROM=$(realpath "$TORII_UPGRADE_FROM")
 export TORII_UPGRADE_FROM
 
-$cargo test --workspace --test e2e "upgrade::${2:-rolling}::" -- --ignored --nocapture --test-threads 1
+$cargo test --workspace --test e2e upgrade::rolling:: -- --ignored --nocapture --test-threads 1
