@@ -135,7 +135,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
         traffic_pipe: path(&["dynamicMetadata", "torii.trafficPipe"]),
         traffic_format: match text_field(metadata, &["dynamicMetadata", "torii.trafficFormat"]) {
             "samples" => TrafficFormat::Samples,
-            _ => TrafficFormat::Basic,
+            _ => TrafficFormat::GrpcStatus,
         },
         counts_handshakes: text_field(metadata, &["dynamicMetadata", "torii.handshakes"]) == "true",
         traffic_waits: text_field(metadata, &["dynamicMetadata", "torii.trafficWaits"]) == "true",

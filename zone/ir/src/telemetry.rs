@@ -235,12 +235,10 @@ pub enum AdminAddress {
 /// The fields of the line that Envoy writes to the agent for each request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TrafficFormat {
-    /// The outcome, duration, port, cluster and route. Older agents can parse only this.
+    /// The outcome, duration, port, cluster, route and gRPC status.
     #[default]
-    Basic,
-    /// Also the gRPC status.
     GrpcStatus,
-    /// Also the gRPC status, method, host and path.
+    /// Also the method, host and path.
     Samples,
 }
 
@@ -274,7 +272,7 @@ impl AgentTelemetry {
         host_ip: None,
         certificate: None,
         traffic_pipe: None,
-        traffic_format: TrafficFormat::Basic,
+        traffic_format: TrafficFormat::GrpcStatus,
         counts_handshakes: false,
         traffic_waits: false,
         serves_certificates: true,

@@ -29,7 +29,6 @@ pub fn add(
     let wait = if agent.traffic_waits { WAIT } else { "" };
     let http_result = format!("%RESPONSE_CODE%\t{DURATION}{wait}\t%RESPONSE_CODE_DETAILS%");
     let request = match agent.traffic_format {
-        TrafficFormat::Basic => "%ROUTE_NAME%".to_owned(),
         TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}"),
         TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}"),
     };

@@ -1,7 +1,7 @@
 //! Parses the line that Envoy writes for a request or TCP connection, and decides its outcome.
 //!
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
-//! status, duration, details, port, cluster and route. A current zone adds the gRPC status and, unless
+//! status, duration, details, port, cluster and route. An HTTP request adds the gRPC status and, unless
 //! samples are off, the method, host and path. Envoy writes `-` for a missing value.
 //! The duration can be followed by two more times, after commas.
 

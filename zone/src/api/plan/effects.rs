@@ -297,7 +297,6 @@ impl ZonePlanner {
             _ if features.telemetry.traffic_pipe.is_none() => Some(
                 "it has no traffic counters; run it with `torii dp run`, without --traffic-counters=false",
             ),
-            TrafficFormat::Basic => Some("its agent is too old for samples; upgrade it"),
             TrafficFormat::GrpcStatus => Some("its zone runs with --traffic-samples=false"),
             TrafficFormat::Samples => is_silent.then_some("its traffic reports do not arrive"),
         }
