@@ -274,7 +274,7 @@ pub enum RolloutZoneState {
     Failed,
     /// An operator has aborted the rollout in the zone.
     Aborted,
-    /// The zone runs Kuma or an earlier Torii, and gets the change at completion.
+    /// The zone runs Kuma, and gets the change at completion.
     Unsupported,
     /// The zone does not report.
     #[default]

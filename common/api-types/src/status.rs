@@ -265,7 +265,7 @@ pub struct ReportedZone {
     /// The backends for which the zone relies on other zones.
     #[serde(skip)]
     pub remote_backends: Vec<RemoteBackend>,
-    /// What the zone last reported about rollouts. `None` if it has not reported, or cannot run them.
+    /// What the zone last reported about rollouts. `None` if it has not reported.
     #[serde(skip)]
     pub rollouts: Option<Vec<RolloutZoneStatus>>,
 }

@@ -106,9 +106,6 @@ impl Rollout {
             let (state, message) = if zone.kind == ZoneKind::Kuma {
                 let message = "it runs Kuma, and gets the change at completion";
                 (State::Unsupported, message)
-            } else if is_connected && zone.revision > 0 && zone.rollouts.is_none() {
-                let message = "it runs an earlier version, and gets the change at completion";
-                (State::Unsupported, message)
             } else if unix_ms(now) < deadline {
                 (State::Waiting, "it has yet to report")
             } else if is_connected {

@@ -1,7 +1,7 @@
 //! What the store holds of a rollout, as JSON.
 //!
 //! Only `ZoneRollout` is a registered kind, because KDS carries it. The others are therefore never
-//! synced, listed, pruned or undone, and an earlier version of Torii ignores all of them.
+//! synced, listed, pruned or undone.
 
 use std::collections::BTreeSet;
 

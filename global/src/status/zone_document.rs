@@ -43,7 +43,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         .filter(|problem| problem.code == ProblemCode::ReportInvalid)
         .map(|problem| problem.proxy.clone())
         .collect();
-    // A report that is stale or unreadable has no verdict, but its zone can still run rollouts.
+    // A report that is stale or unreadable has no verdict.
     let rollouts = (!report.rollouts.is_empty()).then(|| {
         let is_usable = is_current && report.rollouts.len() <= MAX_ROLLOUT_BYTES;
         let parsed = is_usable.then(|| serde_json::from_slice(&report.rollouts).ok());

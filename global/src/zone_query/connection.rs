@@ -38,7 +38,7 @@ async fn zone_connection(
     let result = router.query_zone(&router.find_zone(&name)?, query).await?;
     let reported: ZoneConnection = serde_json::from_slice(&result.body).map_err(|_| {
         bad_gateway(format!(
-            "zone {name} does not report its address, because it runs Kuma or an older version of Torii"
+            "zone {name} does not report its address, because it runs Kuma"
         ))
     })?;
     let keys = request.api.keys.load();

@@ -149,7 +149,6 @@ impl ZoneQueryRouter {
         if result.status == 200 {
             return serde_json::from_slice(&result.body).map_err(invalid);
         }
-        // An older zone explains that it does not know the query.
         let error: Value = serde_json::from_slice(&result.body).map_err(invalid)?;
         Err(error["detail"].as_str().unwrap_or_default().to_owned())
     }

@@ -74,9 +74,7 @@ impl ZoneQueryStreams {
             let (_, queue) = queues.get(&(zone.to_owned(), page))?;
             Some(queue.clone())
         });
-        let queue = queue.ok_or(
-            "no query stream is open; the zone is still connecting or runs an older version",
-        )?;
+        let queue = queue.ok_or("no query stream is open; the zone is still connecting")?;
         let (reply, result) = oneshot::channel();
         let pending = PendingQuery { query, reply };
         queue.try_send(pending).map_err(|error| match error {
