@@ -263,8 +263,8 @@ impl Members {
             && claims.node == member.name
             && self.kind().peer_address(claims.address) == member.address;
         let state = join::state(&self.store.view(), &token::id(token)?, &caller.key);
-        // An unused token is accepted because older versions issue the certificate without
-        // recording it.
+        // An unused token is accepted because a node that moves to another address keeps its
+        // certificate, and so never redeems its token.
         (is_for_node && state != JoinTokenState::Consumed).then_some(token)
     }
 
