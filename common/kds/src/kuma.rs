@@ -52,9 +52,6 @@ pub mod header {
     /// Torii extension, in the response that opens a status stream: the node sends a message on it
     /// at least once per second.
     pub const HEARTBEATS: &str = "torii-heartbeats";
-    /// Torii extension, in the same response: the node accepts reports that list each distinct status
-    /// once.
-    pub const SHARED_STATUSES: &str = "torii-shared-statuses";
 }
 
 /// Feature names used in headers and node metadata (kds §2).

@@ -205,9 +205,7 @@ impl ZoneStatus for KdsServerState {
         let acks = driver::with_close_status(ReceiverStream::new(acks_rx), status_rx);
         let mut response = Response::<Self::ReportStream>::new(Box::pin(acks));
         let metadata = response.metadata_mut();
-        for feature in [header::HEARTBEATS, header::SHARED_STATUSES] {
-            metadata.insert(feature, MetadataValue::from_static("1"));
-        }
+        metadata.insert(header::HEARTBEATS, MetadataValue::from_static("1"));
         Ok(response)
     }
 

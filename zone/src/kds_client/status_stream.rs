@@ -8,7 +8,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
-use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
 use torii_api_types::gateway_api::{ReportForm, next_report};
@@ -50,7 +49,6 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
         Err(status) => return status.to_string(),
     };
     liveness.expect_heartbeats(response.metadata().contains_key(header::HEARTBEATS));
-    let form = report_form(response.metadata());
     let mut acks = response.into_inner();
     let reading = async {
         let started = Instant::now();
@@ -76,22 +74,13 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     };
     let ended = tokio::select! {
         ended = reading => ended,
-        () = send_reports(kds, queue, form) => "status stream closed".to_owned(),
+        () = send_reports(kds, queue) => "status stream closed".to_owned(),
     };
     liveness.expect_heartbeats(false);
     ended
 }
 
-/// An older node would take an object that refers to a shared status for a removed one.
-fn report_form(headers: &MetadataMap) -> ReportForm {
-    if headers.contains_key(header::SHARED_STATUSES) {
-        ReportForm::Shared
-    } else {
-        ReportForm::Inline
-    }
-}
-
-async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: ReportForm) {
+async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut progress = kds.engine.progress();
     let mut engine_status = kds.engine.status();
     let mut proxies = kds.inventory.changes();
@@ -153,7 +142,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>, form: Re
             &mut sent_statuses,
             &current.statuses,
             MAX_STATUS_BYTES,
-            form,
+            ReportForm::Shared,
         );
         let is_continued = objects.continued;
         let is_news = objects.full || was_continued || !objects.objects.is_empty();

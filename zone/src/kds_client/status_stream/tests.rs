@@ -1,6 +1,6 @@
 use torii_status_proto::status::v1::{ProxyReport, ZoneReport};
 
-use super::{MetadataMap, ReportBuilder, ReportForm, header, report_form};
+use super::ReportBuilder;
 use crate::proxies::inventory::InventoryDelta;
 use crate::testing::id;
 
@@ -46,13 +46,4 @@ fn first_report_is_full_and_later_reports_are_deltas() {
     let third = builder.next(zone(5), removal).unwrap();
     assert_eq!(third.removed, ["default/gw"]);
     assert_eq!((second.sequence, third.sequence), (2, 3));
-}
-
-#[test]
-fn statuses_are_shared_only_with_a_node_that_accepts_them() {
-    let mut headers = MetadataMap::new();
-    headers.insert(header::HEARTBEATS, 1.into());
-    assert_eq!(report_form(&headers), ReportForm::Inline);
-    headers.insert(header::SHARED_STATUSES, 1.into());
-    assert_eq!(report_form(&headers), ReportForm::Shared);
 }
