@@ -203,6 +203,8 @@ impl ZoneProgress {
         } else if !missing.is_empty() {
             let reason = format!("waits for {} of Kuma's proxies", missing.len());
             (Stage::Reconnecting, reason)
+        } else if let Some(problem) = has(ProblemCode::ProxyNotMoved) {
+            (Stage::Reconnecting, problem.reason.clone())
         } else if let Some(first) = waiting.first() {
             let count = waiting.len();
             let total = zone.proxies.len();
@@ -386,6 +388,16 @@ mod tests {
         assert!(
             table.contains("ZoneIngress/in  east  wrong token"),
             "{table}"
+        );
+    }
+
+    #[test]
+    fn zone_has_not_moved_while_missing_proxies_are_unknown() {
+        let problem = ReportedProblem::error(ProblemCode::ProxyNotMoved, "unreadable");
+        let east = zone("east", ZoneKind::Torii, |zone| zone.problems.push(problem));
+        assert_eq!(
+            progress(true, vec![east]).zones[0].stage,
+            Stage::Reconnecting
         );
     }
 

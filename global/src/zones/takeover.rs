@@ -43,6 +43,8 @@ struct Record {
     takeover: ZoneTakeover,
     /// By proxy ID.
     missing: BTreeMap<String, MissingProxy>,
+    /// Whether the stored list cannot be decoded. `missing` is then empty, but any proxy may be missing.
+    is_unreadable: bool,
 }
 
 fn list_key(zone: &str) -> ResourceKey {
@@ -51,16 +53,23 @@ fn list_key(zone: &str) -> ResourceKey {
 
 impl Record {
     fn load(view: &View, zone: &str) -> Option<Self> {
+        let list = view.get(&list_key(zone))?;
+        let missing = serde_json::from_slice::<BTreeMap<String, MissingProxy>>(&list.spec);
         Some(Self {
-            missing: serde_json::from_slice(&view.get(&list_key(zone))?.spec).ok()?,
+            is_unreadable: missing.is_err(),
+            missing: missing.unwrap_or_default(),
             takeover: ZoneTakeover::from_resource(view.get(&ZoneTakeover::key(zone))?),
         })
+    }
+
+    fn is_complete(&self) -> bool {
+        self.missing.is_empty() && !self.is_unreadable
     }
 
     /// Returns the writes that store the record. The hold ends once the zone has sent its resources,
     /// which it does only after the import, or once no proxy is left to take over.
     fn save(mut self, view: &View, zone: &str) -> Vec<Change> {
-        if self.missing.is_empty() || recovery::is_sent_by_torii(view, zone) {
+        if self.is_complete() || recovery::is_sent_by_torii(view, zone) {
             self.takeover.held = false;
         }
         let list = Resource {
@@ -72,6 +81,9 @@ impl Record {
         };
         let mut changes = Vec::new();
         for resource in [list, self.takeover.to_resource(zone)] {
+            if self.is_unreadable && resource.key == list_key(zone) {
+                continue;
+            }
             let stored = view.get(&resource.key).map(|stored| &**stored);
             changes.extend(system_change::copy(resource, stored));
         }
@@ -121,7 +133,12 @@ pub(super) fn begin(
         since: now,
         held: true,
     };
-    Record { takeover, missing }.save(view, zone)
+    let record = Record {
+        takeover,
+        missing,
+        is_unreadable: false,
+    };
+    record.save(view, zone)
 }
 
 /// Returns the name with which a proxy connects. Kuma puts a pod's namespace into the hash of the
@@ -178,6 +195,7 @@ pub(crate) async fn forget(
             return (Vec::new(), Vec::new());
         };
         let mut forgotten: Vec<String> = if request.all {
+            record.is_unreadable = false;
             record.missing.keys().cloned().collect()
         } else {
             request.proxies.clone()
@@ -197,7 +215,7 @@ pub(super) fn advance(view: &View, reports: impl Fn() -> Vec<ReportedZone>) -> V
         if view.get(&ResourceKey::of::<Zone>("", zone)).is_none() {
             changes.extend(delete(view, zone));
         } else if let Some(mut record) = Record::load(view, zone)
-            && !record.missing.is_empty()
+            && !record.is_complete()
             && let Some(report) = reports().into_iter().find(|report| report.name == *zone)
         {
             drop_acknowledged(&mut record, &report);
@@ -246,6 +264,16 @@ pub(crate) fn report(view: &View, zone: &mut ReportedZone, now: Timestamp) {
     let Some(mut record) = Record::load(view, &zone.name) else {
         return;
     };
+    if record.is_unreadable {
+        let reason = format!(
+            "the list of Kuma's proxies cannot be read, so some may not have moved. Check them, and then run `torii migrate forget {} --all`",
+            zone.name
+        );
+        let key = ResourceKey::of::<Zone>("", &zone.name);
+        zone.problems
+            .push(ReportedProblem::error(ProblemCode::ProxyNotMoved, reason).about(&key));
+        return;
+    }
     drop_acknowledged(&mut record, zone);
     let mut causes = BTreeMap::new();
     for proxy in &zone.proxies {

@@ -1,5 +1,5 @@
 use jiff::Timestamp;
-use torii_api::resources::system_change::{create, remove};
+use torii_api::resources::system_change::{self, create, remove};
 use torii_api_types::adoption::{ForgetProxiesRequest, ZoneTakeover};
 use torii_api_types::status::{
     ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedZone, ZoneKind,
@@ -154,5 +154,34 @@ async fn missing_pod_has_its_name_in_the_zone_and_the_time_left() {
         reason.ends_with("forget east default/web.shop`"),
         "{reason}"
     );
+    fixture.shutdown().await;
+}
+
+#[tokio::test]
+async fn unreadable_list_is_reported_until_all_proxies_are_forgotten() {
+    let fixture = Fixture::new().await;
+    let store = &fixture.zones.store;
+    replace_kuma(&fixture, &["web"]).await;
+    let view = store.view();
+    let stored: &Resource = view
+        .get(&ResourceKey::new("MissingKumaProxies", "", "east"))
+        .unwrap();
+    let mut corrupt = stored.clone();
+    corrupt.spec = b"{".to_vec().into();
+    let change = system_change::copy(corrupt, Some(stored));
+    fixture.commit(change.into_iter().collect()).await;
+    assert!(takeover::advance(&store.view(), || vec![east()]).is_empty());
+
+    for all in [false, true] {
+        let request = ForgetProxiesRequest {
+            proxies: Vec::new(),
+            all,
+        };
+        takeover::forget(store, "east", &request, "user:jo")
+            .await
+            .unwrap();
+        assert_eq!(is_held(&fixture), Some(!all));
+        assert_eq!(reasons(&fixture, east()).is_empty(), all);
+    }
     fixture.shutdown().await;
 }
