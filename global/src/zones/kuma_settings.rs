@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
+use torii_api::resources::system_change;
 use torii_resource::ResourceKey;
+use torii_resource::kinds::Zone;
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, Store, View};
 
 /// Kind of the records. It is not in the kind registry, so no zone receives them.
@@ -18,6 +20,18 @@ fn record_key(zone: &str) -> ResourceKey {
 /// Returns the settings as Kuma's `/config` has them, or `None` if they are unknown or unreadable.
 pub(crate) fn kuma_settings(view: &View, zone: &str) -> Option<Map<String, Value>> {
     serde_json::from_slice(&view.get(&record_key(zone))?.spec).ok()
+}
+
+/// Returns the writes that delete the records of deleted zones.
+pub(super) fn delete_orphans(view: &View) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for record in view.list(RECORD_KIND) {
+        let zone = ResourceKey::of::<Zone>("", &record.key.name);
+        if view.get(&zone).is_none() {
+            changes.push(system_change::remove(record));
+        }
+    }
+    changes
 }
 
 /// Stores the `config` in the node metadata of a Kuma zone, unless it is unchanged.

@@ -21,7 +21,7 @@ use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_store::{Change, Error as StoreError, Proposal, Store, View};
 
 use super::kuma_proxies::proxy_id;
-use super::recovery;
+use super::{kuma_settings, recovery};
 use crate::status::gossip::SharedStatus;
 
 /// Kind of the lists. It is not in the kind registry, so no zone receives them.
@@ -209,7 +209,7 @@ pub(crate) async fn forget(
 /// Returns the writes that drop the proxies that have acknowledged, and the records of deleted zones.
 /// `reports` is called only if a proxy is missing.
 pub(super) fn advance(view: &View, reports: impl Fn() -> Vec<ReportedZone>) -> Vec<Change> {
-    let mut changes = Vec::new();
+    let mut changes = kuma_settings::delete_orphans(view);
     for list in view.list(RECORD_KIND) {
         let zone = &list.key.name;
         if view.get(&ResourceKey::of::<Zone>("", zone)).is_none() {

@@ -11,7 +11,7 @@ use torii_resource::{Resource, ResourceKey};
 use torii_store::Proposal;
 
 use super::fixture::{Downstream, Fixture, Upstream};
-use crate::zones::{accept_kuma, restored_senders, takeover};
+use crate::zones::{accept_kuma, kuma_settings, restored_senders, takeover};
 
 /// Connects a Torii zone in place of a Kuma zone with these proxies.
 async fn replace_kuma(fixture: &Fixture, proxies: &[&str]) {
@@ -183,5 +183,21 @@ async fn unreadable_list_is_reported_until_all_proxies_are_forgotten() {
         assert_eq!(is_held(&fixture), Some(!all));
         assert_eq!(reasons(&fixture, east()).is_empty(), all);
     }
+    fixture.shutdown().await;
+}
+
+#[tokio::test]
+async fn settings_are_kept_only_while_their_zone_exists() {
+    let fixture = Fixture::new().await;
+    let store = &fixture.zones.store;
+    replace_kuma(&fixture, &["web"]).await;
+    for zone in ["east", "deleted"] {
+        kuma_settings::record(store, zone, "{}").await.unwrap();
+    }
+    fixture
+        .commit(takeover::advance(&store.view(), Vec::new))
+        .await;
+    assert!(kuma_settings(&store.view(), "east").is_some());
+    assert!(kuma_settings(&store.view(), "deleted").is_none());
     fixture.shutdown().await;
 }
