@@ -21,7 +21,7 @@ Examples:
   torii migrate status
   torii migrate status -o json --check
 
-Run it with the context of Torii's global control plane, which knows a Kuma zone once that has connected.
+Run it as an admin of Torii's global control plane, which knows a Kuma zone once that has connected.
 
 Exit codes:
   0  the status was printed; with --check, every zone runs Torii and serves its proxies
