@@ -29,6 +29,8 @@ const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records
 const HEADER_KEY: &[u8] = &[0];
 /// Small, because the kernel caches the file too.
 const CACHE_BYTES: usize = 256 << 10;
+/// Starts the name of a file that is not complete yet.
+const TEMPORARY_PREFIX: &str = ".partial-config-";
 
 #[derive(Message)]
 #[prost(skip_debug)]
@@ -249,8 +251,12 @@ impl ConfigWriter {
             None => digest.key = rand::random(),
         }
         let dir = path.parent().unwrap_or_else(|| Path::new("."));
+        let locked_dir = lock_for_full_write(dir)?;
         // Only its owner can read a temporary file.
-        let temporary = tempfile::NamedTempFile::new_in(dir)?.into_temp_path();
+        let temporary = tempfile::Builder::new()
+            .prefix(TEMPORARY_PREFIX)
+            .tempfile_in(dir)?
+            .into_temp_path();
         let mut file = OpenFile {
             writer: builder().create(&temporary)?,
             reader: builder().open_read_only(&temporary)?,
@@ -262,8 +268,30 @@ impl ConfigWriter {
         file.commit(self.file.as_ref(), &self.pending, config)?;
         temporary.persist(&path).map_err(io::Error::from)?;
         self.file = Some(file);
-        Ok(File::open(dir)?.sync_all()?)
+        Ok(locked_dir.sync_all()?)
     }
+}
+
+/// Deletes the temporary files of killed processes, unless another process is writing one. Returns the
+/// directory with a shared lock, which protects the caller's temporary file.
+fn lock_for_full_write(dir: &Path) -> io::Result<File> {
+    let handle = File::open(dir)?;
+    if handle.try_lock().is_ok() {
+        for entry in fs::read_dir(dir)?.flatten() {
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(TEMPORARY_PREFIX)
+                && let Err(error) = fs::remove_file(entry.path())
+            {
+                tracing::warn!(file = %entry.path().display(), %error, "failed to delete a temporary file");
+            }
+        }
+        handle.unlock()?;
+    }
+    // On a file system without locks, no process deletes the file either.
+    let _ = handle.lock_shared();
+    Ok(handle)
 }
 
 struct OpenFile {

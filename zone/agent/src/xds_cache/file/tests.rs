@@ -186,3 +186,21 @@ fn stable_format_of_earlier_versions_is_usable() {
         }
     }
 }
+
+#[test]
+fn full_write_deletes_temporary_file_once_its_writer_is_gone() {
+    let mut fixture = Fixture::new();
+    let dir = fixture.dir.path().join("state");
+    let other_writer = lock_for_full_write(&dir).unwrap();
+    let temporary = dir.join(format!("{TEMPORARY_PREFIX}other"));
+    fs::write(&temporary, "").unwrap();
+    fs::remove_file(fixture.path()).unwrap();
+    fixture.write("a", Some("a2")).unwrap();
+    assert!(temporary.exists());
+
+    drop(other_writer);
+    fs::remove_file(fixture.path()).unwrap();
+    fixture.write("a", Some("a3")).unwrap();
+    assert!(!temporary.exists());
+    assert_eq!(fixture.versions().unwrap(), ["a3", "b1"]);
+}
