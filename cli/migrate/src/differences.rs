@@ -70,7 +70,7 @@ pub(super) fn report(installation: &Installation<'_>, report: &mut MigrationRepo
             mesh: meshes.get(mesh_of(key)).unwrap_or(&no_mesh),
             is_synced,
         };
-        for description in subject.differences() {
+        for description in subject.differences(options.is_takeover) {
             report.add(
                 MigrationStatus::Differs,
                 key,

@@ -92,9 +92,16 @@ pub struct Subject<'a> {
 
 impl Subject<'_> {
     /// Describes each difference that can affect the resource: what Torii does, then what Kuma does.
-    pub fn differences(&self) -> impl Iterator<Item = &'static str> {
+    /// A takeover keeps the zone's name, so it lacks the differences of a new zone.
+    pub fn differences(&self, is_takeover: bool) -> impl Iterator<Item = &'static str> {
+        let of_new_zone: &[DifferenceRule] = if is_takeover {
+            &[]
+        } else {
+            rules::NEW_ZONE_RULES
+        };
         self.matching(unsupported::RULES)
             .chain(self.matching(rules::RULES))
+            .chain(self.matching(of_new_zone))
     }
 
     fn matching(&self, rules: &'static [DifferenceRule]) -> impl Iterator<Item = &'static str> {
@@ -225,4 +232,35 @@ fn items(list: &Value) -> &[Value] {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn takeover_lacks_differences_of_new_zone() {
+        let backend = json!({"kind": "MeshService", "labels": {"app": "web"}});
+        for (kind, spec) in [
+            (
+                "MeshTCPRoute",
+                json!({"to": [{"rules": [{"default": {"backendRefs": [backend]}}]}]}),
+            ),
+            ("HostnameGenerator", json!({"template": "{{ .Zone }}.mesh"})),
+        ] {
+            let subject = Subject {
+                kind,
+                spec: &spec,
+                mesh: &MeshFacts::default(),
+                is_synced: false,
+            };
+            assert_eq!(
+                subject.differences(false).count(),
+                subject.differences(true).count() + 1,
+                "{kind}"
+            );
+        }
+    }
 }

@@ -10,6 +10,33 @@ use super::{ANY_KIND, DifferenceRule, HTTP_ROUTE, find, gateway_matches, has, it
 
 const ROUTES: &[&str] = &["MeshHTTPRoute", "MeshTCPRoute"];
 
+/// The differences that need a Torii zone with another name than the Kuma zone.
+pub(super) const NEW_ZONE_RULES: &[DifferenceRule] = &[
+    (
+        ANY_KIND,
+        |subject| {
+            let selects_any_zone = |backend: &Value| {
+                let labels = &backend["labels"];
+                backend["kind"] == "MeshService" && labels.is_object() && !has(labels, label::ZONE)
+            };
+            find(subject.spec, "backendRef", &selects_any_zone)
+                || find(subject.spec, "backendRefs", &|list| {
+                    items(list).iter().any(selects_any_zone)
+                })
+        },
+        "labels select the oldest MeshService of all zones, so a new zone's proxies keep using the old zone, and fail when it stops; use a MeshMultiZoneService",
+    ),
+    (
+        &["HostnameGenerator"],
+        |subject| {
+            [".Zone", label::ZONE]
+                .iter()
+                .any(|part| text(&subject.spec["template"]).contains(part))
+        },
+        "its hostnames contain the zone's name, so clients need other ones for a Torii zone with another name",
+    ),
+];
+
 pub(super) const RULES: &[DifferenceRule] = &[
     (
         &["Mesh"],
@@ -134,29 +161,6 @@ pub(super) const RULES: &[DifferenceRule] = &[
             subject.is_synced && names_destination_service(subject.spec) && !names_resource(subject)
         },
         BY_NAME,
-    ),
-    (
-        ANY_KIND,
-        |subject| {
-            let selects_any_zone = |backend: &Value| {
-                let labels = &backend["labels"];
-                backend["kind"] == "MeshService" && labels.is_object() && !has(labels, label::ZONE)
-            };
-            find(subject.spec, "backendRef", &selects_any_zone)
-                || find(subject.spec, "backendRefs", &|list| {
-                    items(list).iter().any(selects_any_zone)
-                })
-        },
-        "labels select the oldest MeshService of all zones, so a new zone's proxies keep using the old zone, and fail when it stops; use a MeshMultiZoneService",
-    ),
-    (
-        &["HostnameGenerator"],
-        |subject| {
-            [".Zone", label::ZONE]
-                .iter()
-                .any(|part| text(&subject.spec["template"]).contains(part))
-        },
-        "its hostnames contain the zone's name, so clients need other ones for a Torii zone with another name",
     ),
     (
         ANY_KIND,
