@@ -182,7 +182,7 @@ impl Change {
                 .all(|(_, write)| *write == WriteKind::Deleted);
         let reaches_kuma = zones
             .iter()
-            .any(|zone| self.reaches_kuma_zone(&verdict, zone));
+            .any(|zone| self.reaches_kuma_zone(&verdict, evidence, zone));
         let needs_proxy = !only_deletes && !self.replaces_ca() && !reaches_kuma;
         if reporting().next().is_none() && needs_proxy && !verdict.findings.iter().any(blocks) {
             let reason = format!("no proxy serves revision {}", self.revision);
@@ -349,7 +349,7 @@ impl Change {
         }
         let mut findings = evaluation.findings;
         // Skipping a zone must not let a route pass that no other zone serves.
-        let has_kuma_zone = scope.object.is_none()
+        let has_kuma_zone = evidence.is_sent_to_kuma(scope)
             && evidence
                 .zones
                 .iter()

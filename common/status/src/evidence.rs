@@ -111,6 +111,21 @@ impl Evidence {
         self.role
     }
 
+    /// Returns whether the Kuma zones of its mesh may receive a resource. The global control plane
+    /// withholds the targets of a restriction, and reports that as a problem of the policy.
+    pub(crate) fn is_sent_to_kuma(&self, scope: &ResourceScope) -> bool {
+        let mut indexes = self.by_resource.get(&*scope.key).into_iter().flatten();
+        scope.is_for_kuma
+            && !indexes.any(|index| {
+                let problem = &self.problems[*index];
+                problem.code == ProblemCode::PolicyNotApplied
+                    && problem.zone.is_empty()
+                    && problem.resource.as_ref().is_some_and(|policy| {
+                        torii_resource::edge::is_restriction(policy.kind.as_str())
+                    })
+            })
+    }
+
     /// Returns whether a state can change soon without a new report, because a time limit ends.
     pub fn has_deadline(&self) -> bool {
         self.zones.iter().any(|zone| {

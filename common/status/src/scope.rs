@@ -17,7 +17,7 @@ use torii_resource::kinds::{
 use torii_resource::meta::label;
 use torii_resource::policy::{AnyPolicy, AttachmentPoint};
 use torii_resource::tags::{Tags, match_rank};
-use torii_resource::targetref::TargetRef;
+use torii_resource::targetref::{TargetRef, names_kubernetes_object};
 use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, name, registry};
 
 use torii_api_types::gateway_api::ApiObjectId;
@@ -44,6 +44,8 @@ pub struct ResourceScope {
     pub(crate) zone: Option<String>,
     /// Set for an object of Gateway API.
     pub(crate) object: Option<ApiObjectId>,
+    /// Whether its kind, targets and labels let a Kuma zone have it.
+    pub(crate) is_for_kuma: bool,
     /// Set for a policy that the owner of a namespace may have written.
     tenant: Option<Box<Tenant>>,
     rule: SelectionRule,
@@ -158,6 +160,9 @@ impl ResourceScope {
             revision: resource.modified.revision.0,
             is_local,
             zone: zone.map(ToOwned::to_owned),
+            is_for_kuma: !registry::is_torii_only(key.kind.as_str())
+                && resource.label(label::KDS_SYNC) != Some("disabled")
+                && !names_kubernetes_object(resource),
             tenant: Tenant::of(resource).map(Box::new),
             rule: object
                 .as_ref()
@@ -193,6 +198,7 @@ impl ResourceScope {
             is_local: true,
             zone: Some(zone.to_owned()),
             object: Some(id),
+            is_for_kuma: false,
             tenant: None,
             rule: SelectionRule::GatewayApi(vec![name.to_string()]),
         }

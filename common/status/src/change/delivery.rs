@@ -67,7 +67,7 @@ impl Change {
             || self.replaces_ca() && verdict.zones.contains(zone.name.as_str())
         {
             verdict.add(unavailable(cause));
-        } else if self.reaches_kuma_zone(verdict, zone) {
+        } else if self.reaches_kuma_zone(verdict, evidence, zone) {
             self.add_kuma_zone(verdict, evidence.epoch, zone);
         } else {
             verdict.warn(error(

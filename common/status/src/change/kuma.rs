@@ -3,19 +3,24 @@
 use torii_api_types::status::{ProblemCode, ReportedProblem, ReportedZone, ZoneKind};
 
 use super::{Change, Verdict};
+use crate::Evidence;
 
 impl Change {
     /// Returns whether `zone` is a connected Kuma zone that receives a part of the change.
-    pub(super) fn reaches_kuma_zone(&self, verdict: &Verdict<'_>, zone: &ReportedZone) -> bool {
+    pub(super) fn reaches_kuma_zone(
+        &self,
+        verdict: &Verdict<'_>,
+        evidence: &Evidence,
+        zone: &ReportedZone,
+    ) -> bool {
         if zone.kind != ZoneKind::Kuma || zone.connected != Some(true) {
             return false;
         }
-        // Kuma zones receive no objects of Gateway API.
-        let has_kuma_kind = self
+        let is_any_sent = self
             .resources
             .iter()
-            .any(|(scope, _)| scope.object.is_none());
-        self.resources.is_empty() || has_kuma_kind && verdict.zones.contains(zone.name.as_str())
+            .any(|(scope, _)| evidence.is_sent_to_kuma(scope));
+        self.resources.is_empty() || is_any_sent && verdict.zones.contains(zone.name.as_str())
     }
 
     /// Requires that the zone has replied to the change, and rejects none of its kinds.
@@ -35,7 +40,7 @@ impl Change {
         } else {
             ReportedProblem::warning(
                 ProblemCode::ZoneUnavailable,
-                "is a Kuma zone: it has the change, but does not report whether its proxies do",
+                "is a Kuma zone: it receives only what it supports, rejected none of that, and does not report whether its proxies have the change",
             )
         };
         verdict.add(problem.in_zone(&zone.name));

@@ -111,3 +111,43 @@ fn conditions_decide_whether_a_wait_ends_and_how() {
         assert_eq!(reports.evaluate(&policy()).state, expected.0);
     }
 }
+
+#[test]
+fn kuma_zone_does_not_confirm_target_of_restriction() {
+    let [route, ..] = routes();
+    let reports = Reports::new([kuma_west()]);
+    let change = reports.write(&[(&route, WriteKind::Changed)]);
+    for (kind, is_sent) in [("AuthenticationPolicy", false), ("CORSPolicy", true)] {
+        let key = ResourceKey::new(kind, "", "shop.team");
+        let mut problem =
+            ReportedProblem::warning(ProblemCode::PolicyNotApplied, "Kuma").about(&key);
+        problem.related.push(route.key.clone());
+        let mut status = reports.status();
+        status.problems.push(problem);
+        let evidence = Evidence::new(status, StatusMap::new(), BTreeMap::new(), NOW);
+        let result = change.evaluate(&evidence, &[], |_| true);
+        let is_skipped = result
+            .problems
+            .iter()
+            .any(|problem| problem.reason.ends_with("skipped"));
+        assert_eq!(is_skipped, !is_sent, "{result:?}");
+        assert!(is_sent || !result.done, "{result:?}");
+    }
+}
+
+#[test]
+fn kuma_zone_does_not_confirm_resource_that_is_not_synced() {
+    let mut disabled = parse(TIMEOUT);
+    disabled
+        .labels
+        .extend([(torii_resource::meta::label::KDS_SYNC, "disabled")]);
+    let for_gateway = stored(
+        disabled.key.clone(),
+        br#"{"targetRef":{"kind":"Gateway","name":"edge"}}"#,
+    );
+    let torii_only = stored(ResourceKey::new("RolloutStrategy", "", "slow"), b"{}");
+    for resource in [disabled, for_gateway, torii_only] {
+        let status = Reports::new([kuma_west()]).wait_for(&resource);
+        assert!(!status.done, "{status:?}");
+    }
+}
