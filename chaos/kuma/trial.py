@@ -138,7 +138,7 @@ class Trial:
         # A zone that is adopted before Torii has the ingress of the other would lose its services.
         if len(self.kuma.zones) > 1:
             eventually(lambda: json.loads(self.torii("get", "zoneingresses", "-o=json"))["items"])
-        self.torii("global", "adopt-zone", *self.kuma.zones, "--from", self.kuma.main.url, "--accept")
+        self.torii("migrate", "adopt-zone", *self.kuma.zones, "--from", self.kuma.main.url, "--accept")
         self.kuma.main.process.stop()
         self.wait_for_stage("adopted", *self.kuma.zones)
         self.torii("apply", "-f", "-", "--wait=2m", documents=[{"type": "Secret", "mesh": "default", "name": "marker", "data": "YQ=="}])

@@ -97,8 +97,8 @@ commands:
   # The deployment has no Kuma and no identity provider, so these are commands for the wrong installation.
   mistaken:
     - {command: global members remove, arguments: node-7, codes: [0, 1]}
-    - {command: global accept-kuma-zone, arguments: west, codes: [0, 1]}
-    - {command: global adopt-zone, arguments: west --accept, codes: [0, 1]}
+    - {command: migrate accept-kuma-zone, arguments: west, codes: [0, 1]}
+    - {command: migrate adopt-zone, arguments: west --accept, codes: [0, 1]}
     - {command: zone members add, arguments: west-9=10.0.0.119, at: west, codes: [0, 1]}
     - {command: zone members remove, arguments: west-7, at: west, codes: [0, 1]}
     - {command: zone members transfer-leader, arguments: west-7, at: west, codes: [0, 1]}

@@ -246,7 +246,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             "start Torii in place of Kuma with `torii zone run --name {name} --kuma-cert-file FILE --kuma-key-file FILE` or, on Kubernetes, the chart's controlPlane.replaceKuma, or start kuma-cp again. If a zone with another name has replaced it, run `torii delete zone {name}`"
         ),
         Stage::Disconnected => format!(
-            "start the control plane of zone {name}. To go back to Kuma, first run `torii global accept-kuma-zone {name}`"
+            "start the control plane of zone {name}. To go back to Kuma, first run `torii migrate accept-kuma-zone {name}`"
         ),
         Stage::Held => {
             let held: Vec<_> = zones
@@ -255,7 +255,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
                 .map(|zone| zone.name.as_str())
                 .collect();
             format!(
-                "once every Kuma zone is listed, run `torii global adopt-zone {} --from URL --accept`",
+                "once every Kuma zone is listed, run `torii migrate adopt-zone {} --from URL --accept`",
                 held.join(" ")
             )
         }

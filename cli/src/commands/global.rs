@@ -8,8 +8,6 @@ use crate::commands::members;
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
-mod accept_kuma_zone;
-mod adopt_zone;
 mod ca;
 mod compact;
 mod finalize_upgrade;
@@ -52,8 +50,6 @@ enum GlobalSubcommand {
     MeshCa(mesh_ca::MeshCaCommand),
     Compact(compact::Compact),
     FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),
-    AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
-    AdoptZone(adopt_zone::AdoptZone),
     AdminToken(GlobalAdminToken),
 }
 
@@ -69,8 +65,6 @@ impl Global {
             GlobalSubcommand::MeshCa(command) => command.run(terminal).await,
             GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
             GlobalSubcommand::FinalizeUpgrade(finalize) => finalize.run(terminal).await,
-            GlobalSubcommand::AcceptKumaZone(accept) => accept.run(terminal).await,
-            GlobalSubcommand::AdoptZone(adopt) => adopt.run(terminal).await,
             GlobalSubcommand::AdminToken(token) => token.run(terminal).await,
         }
     }

@@ -1,9 +1,11 @@
 //! `torii migrate`.
 
+mod accept_kuma_zone;
+mod adopt_zone;
 mod compare;
 mod comparison;
 mod forget;
-pub(super) mod kuma_api;
+mod kuma_api;
 mod status;
 mod take_over;
 mod verify;
@@ -109,6 +111,8 @@ pub(crate) struct Migrate {
 
 #[derive(Debug, Subcommand)]
 enum MigrateSubcommand {
+    AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
+    AdoptZone(adopt_zone::AdoptZone),
     Compare(compare::CompareProxies),
     Forget(forget::ForgetProxies),
     Status(status::ShowProgress),
@@ -126,6 +130,8 @@ struct MigrateOutput<'a> {
 impl Migrate {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
+            Some(MigrateSubcommand::AcceptKumaZone(accept)) => return accept.run(terminal).await,
+            Some(MigrateSubcommand::AdoptZone(adopt)) => return adopt.run(terminal).await,
             Some(MigrateSubcommand::Compare(compare)) => return compare.run(terminal).await,
             Some(MigrateSubcommand::Forget(forget)) => return forget.run(terminal).await,
             Some(MigrateSubcommand::Status(status)) => return status.run(terminal).await,
@@ -330,10 +336,7 @@ fn read_exports(
 }
 
 /// Returns the resources of all kinds that can be written at the control plane.
-pub(super) async fn list_stored(
-    client: &RestClient,
-    mode: &Mode,
-) -> Result<StoredResources, Failure> {
+async fn list_stored(client: &RestClient, mode: &Mode) -> Result<StoredResources, Failure> {
     list(client, |kind| kind.sync.writable_in(mode)).await
 }
 

@@ -68,7 +68,7 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
         .unwrap_err();
     let error = error.to_string();
     assert!(error.contains("app-east"), "{error}");
-    let accept = ["global", "accept-kuma-zone", "east"];
+    let accept = ["migrate", "accept-kuma-zone", "east"];
     let error = deployment.torii(&accept, "").await.unwrap_err().to_string();
     assert!(error.contains("Stop the zone first"), "{error}");
     deployment.zone("east").unwrap().control_plane.stop().await;

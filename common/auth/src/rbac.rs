@@ -145,7 +145,7 @@ pub enum Action {
     /// `torii zone accept-global`: resets the cluster ID and revision that a zone has recorded for
     /// its global control plane.
     AcceptGlobal,
-    /// `torii global accept-kuma-zone` and `adopt-zone --accept`: lets a Kuma zone connect under a
+    /// `torii migrate accept-kuma-zone` and `adopt-zone --accept`: lets a Kuma zone connect under a
     /// name that a Torii zone used before, or releases a held one.
     AcceptZone,
     /// Adding and removing cluster nodes, and transferring leadership.

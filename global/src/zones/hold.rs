@@ -188,7 +188,7 @@ pub(super) async fn record_proxies(
         (is_unchecked && (has_proxies || !has_only_defaults(view))).then_some(next)
     });
     if changed.await? && has_proxies {
-        tracing::warn!(%zone, "holding a Kuma zone that has configuration from another control plane; run `torii global adopt-zone`");
+        tracing::warn!(%zone, "holding a Kuma zone that has configuration from another control plane; run `torii migrate adopt-zone`");
     }
     Ok(())
 }
@@ -256,6 +256,6 @@ pub(crate) fn report_hold(view: &View, zone: &mut ReportedZone) {
         _ => return,
     };
     zone.fence_reason = format!(
-        "this Kuma zone is held and receives no changes, because {cause}. Run `torii global adopt-zone {name}` to see what it would lose"
+        "this Kuma zone is held and receives no changes, because {cause}. Run `torii migrate adopt-zone {name}` to see what it would lose"
     );
 }

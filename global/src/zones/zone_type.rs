@@ -50,7 +50,7 @@ pub(crate) fn zone_type_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
 /// Returns the rejection message, which is sent to the zone and shown in the status.
 fn rejection_reason(zone: &str) -> String {
     format!(
-        "zone {zone} previously connected as a Torii zone and now identifies as Kuma or as an older Torii version, which would give it private keys. If this is intended, run `torii global accept-kuma-zone {zone}` against the global control plane. Otherwise the zone token may be compromised: revoke it with `torii tokens revoke`"
+        "zone {zone} previously connected as a Torii zone and now identifies as Kuma or as an older Torii version, which would give it private keys. If this is intended, run `torii migrate accept-kuma-zone {zone}` against the global control plane. Otherwise the zone token may be compromised: revoke it with `torii tokens revoke`"
     )
 }
 

@@ -65,7 +65,7 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
         });
     let mut subscriber =
         FakeKumaZone::subscribe(&deployment, &subscriptions.collect::<Vec<_>>()).await;
-    let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
+    let review = torii(&["migrate", "adopt-zone", ZONE], "").await.unwrap();
     let removed = format!("Dataplane default/{}: no MeshGateway selects", NAMES[2]);
     assert!(review.contains(&removed), "{review}");
     let global = admin_client(&deployment).await;
@@ -82,12 +82,12 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     assert!(failure.contains("adopt-zone east"), "{failure}");
 
     let from = format!("--from={}", start_kuma_api().await);
-    let accept = ["global", "adopt-zone", ZONE, "--accept", &from, "-ojson"];
+    let accept = ["migrate", "adopt-zone", ZONE, "--accept", &from, "-ojson"];
     let failure = torii(&accept[..4], "").await.unwrap_err();
     assert!(failure.contains("--from URL"), "{failure}");
     let failure = torii(&accept, "").await.unwrap_err();
     assert!(failure.contains("differ from Kuma's"), "{failure}");
-    let review = torii(&["global", "adopt-zone", ZONE, &from], "")
+    let review = torii(&["migrate", "adopt-zone", ZONE, &from], "")
         .await
         .unwrap();
     assert!(review.contains("default/deny: it is in Kuma"), "{review}");

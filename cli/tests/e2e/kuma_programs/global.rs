@@ -148,7 +148,7 @@ async fn moved_zone_keeps_gateway_and_deny_until_adopted() {
         let torii_global = host.deployment.layout().node_address(0);
         let _forwarding = forward((torii_global, 5685).into()).await;
         host.wait_for_status("configuration from another control plane").await;
-        let adopt = ["global", "adopt-zone", KUMA_ZONE, "--accept", "--force"];
+        let adopt = ["migrate", "adopt-zone", KUMA_ZONE, "--accept", "--force"];
         let review = host.deployment.torii(&adopt[..3], "").await.unwrap();
         assert!(review.contains("closes all its ports") && review.contains("Deny rules"), "{review}");
 

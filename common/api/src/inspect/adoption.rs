@@ -26,7 +26,7 @@ const PERMISSION: &str = "MeshTrafficPermission";
 const UNKNOWN: [&str; 3] = [
     "A Kuma zone does not report the resources that it has from its previous control plane. It deletes each one that is missing here, such as a Deny rule, a MeshTLS, a MeshPassthrough, a route or a Secret.",
     "It does not report listeners, the mTLS mode, its CA or its token signing keys either, so changes to them are not listed.",
-    "To check all of this, compare the previous control plane with this one: `torii global adopt-zone ZONE --from URL`.",
+    "To check all of this, compare the previous control plane with this one: `torii migrate adopt-zone ZONE --from URL`.",
 ];
 
 /// Reviews a zone. The review of a zone that is not held has only its name.

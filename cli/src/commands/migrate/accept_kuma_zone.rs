@@ -1,4 +1,4 @@
-//! `torii global accept-kuma-zone`.
+//! `torii migrate accept-kuma-zone`.
 
 use clap::Args;
 
@@ -13,7 +13,7 @@ has connected as Torii cannot later connect as Kuma. `torii status` reports such
 back to Kuma or to an earlier Torii build. The approval lasts until a Torii zone connects with that name again.
 
 Example:
-  torii global accept-kuma-zone east";
+  torii migrate accept-kuma-zone east";
 
 /// Allow a former Torii zone to connect as a Kuma zone
 #[derive(Args, Debug)]

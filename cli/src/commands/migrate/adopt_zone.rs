@@ -1,12 +1,12 @@
-//! `torii global adopt-zone`.
+//! `torii migrate adopt-zone`.
 
 use clap::Args;
 use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, ZoneAdoption};
 use torii_migrate::losses;
 
+use super::kuma_api::KumaApiFlags;
+use super::list_stored;
 use crate::commands::connect;
-use crate::commands::migrate::kuma_api::KumaApiFlags;
-use crate::commands::migrate::list_stored;
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
 use torii_client::RestClient;
@@ -22,8 +22,8 @@ The zone reports only its proxies. --from compares the resources of its previous
 --accept fails without that comparison, or if it finds a difference, unless you pass --force.
 
 Examples:
-  torii global adopt-zone east --from http://localhost:5681
-  torii global adopt-zone east west --from http://localhost:5681 --accept";
+  torii migrate adopt-zone east --from http://localhost:5681
+  torii migrate adopt-zone east west --from http://localhost:5681 --accept";
 
 /// Show what a held Kuma zone would lose, or accept that and start to sync it
 #[derive(Args, Debug)]
