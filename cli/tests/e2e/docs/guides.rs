@@ -78,7 +78,6 @@ guides! {
     health_checks: "traffic/health-checks.md", one_zone;
     proxy_patch: "traffic/proxy-patch.md", one_zone;
     reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
-    timeouts_and_retries: "traffic/timeouts-and-retries.md", one_zone;
     zone_egress: "traffic/zone-egress.md", one_zone;
     zone_ingress: "traffic/zone-ingress.md", two_zones;
 }

@@ -32,6 +32,7 @@ after_quickstart! {
     load_balancer: "docs/guides/traffic/load-balancer.md";
     protocols: "docs/guides/traffic/protocols.md";
     responses: "docs/guides/traffic/responses.md";
+    timeouts_and_retries: "docs/guides/traffic/timeouts-and-retries.md";
     traffic_splitting: "docs/guides/traffic/traffic-splitting.md";
     // This tutorial uses deploy/examples/rollout.
     rollouts: "docs/tutorials/rollouts.md";
