@@ -942,7 +942,7 @@ components:
           description: Mutations of the response headers.
     GateScope:
       type: object
-      description: The requests of a gateway that the health gate judges together.
+      description: The requests of a gateway that the health gate evaluates together.
       required:
       - gateway
       properties:
@@ -4805,7 +4805,7 @@ components:
         description: Stands for a part that the caller may not read.
         enum:
         - hidden
-      description: A part of a gateway that is judged by itself.
+      description: A part of a gateway that is evaluated by itself.
     ServedReason:
       type: string
       description: >-
@@ -9412,9 +9412,81 @@ components:
                   - null
                   description: "When proxies load the certificates of a Gateway's ListenerSets: `Eager` (the default) or `OnDemand`, which suits thousands of domains, but has neither session resumption nor HTTP/3."
               description: The TLS versions, and when certificates are loaded.
+            timeouts:
+              type:
+              - object
+              - "null"
+              properties:
+                request:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time from the end of a request or gRPC call to the end of its response, with
+                    all retries. `0s` disables it. Defaults to that on a Gateway, and to 15s on a
+                    MeshGateway.
+                streamIdle:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time for which a request, stream or WebSocket may have no data. `0s` disables
+                    it. Defaults to 30m.
+                connectionIdle:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Time for which a client's connection may have no request. Defaults to 16m.
+                requestHeaders:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Time in which a client must send the headers of a request. Defaults to 10s.
+              description: The timeouts of requests and client connections. Those of a rule override them.
+            retry:
+              type:
+              - object
+              - "null"
+              properties:
+                attempts:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Maximum number of retries, from 0 to 10. Defaults to 1.
+                codes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: integer
+                    minimum: 0
+                  description: Response statuses from 400 to 599 to retry, besides connection errors.
+                backoff:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Base interval between attempts, from 1ms to 1m. Defaults to 25ms.
+              description: The retries of the rules that have no `retry`.
+            accessLog:
+              type:
+              - object
+              - "null"
+              properties:
+                path:
+                  type:
+                  - string
+                  - "null"
+                  description: "`/dev/stdout` (the default), or an absolute path on each proxy's host that ends in `access.log`."
+              description: "Logs each request as JSON. Write `accessLog: {}` for standard output."
           description: >-
-            Sets how a gateway treats the connections of clients. A change drains the
-            affected connections.
+            Sets how a gateway treats the connections and requests of clients. A change can
+            drain the affected connections.
       additionalProperties: false
       required:
       - type

@@ -16866,7 +16866,7 @@ paths:
         in: query
         description: >-
           The name. Without `hostnames`, a stored resource that the caller may read is
-          judged as it is.
+          evaluated as it is.
         required: false
         schema:
           type: string

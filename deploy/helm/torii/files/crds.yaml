@@ -2026,14 +2026,22 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Sets how a gateway treats the connections of clients. A change drains the
-          affected connections.
+          Sets how a gateway treats the connections and requests of clients. A change can
+          drain the affected connections.
         properties:
           spec:
             description: >-
-              Sets how a gateway treats the connections of clients. A change drains the
-              affected connections.
+              Sets how a gateway treats the connections and requests of clients. A change can
+              drain the affected connections.
             properties:
+              accessLog:
+                description: "Logs each request as JSON. Write `accessLog: {}` for standard output."
+                properties:
+                  path:
+                    description: "`/dev/stdout` (the default), or an absolute path on each proxy's host that ends in `access.log`."
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               ambiguousPaths:
                 description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes."
                 enum:
@@ -2131,6 +2139,22 @@ spec:
               mergeSlashes:
                 description: "Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or with `escapedSlashes: Redirect`."
                 type: boolean
+              retry:
+                description: The retries of the rules that have no `retry`.
+                properties:
+                  attempts:
+                    description: Maximum number of retries, from 0 to 10. Defaults to 1.
+                    type: integer
+                  backoff:
+                    description: Base interval between attempts, from 1ms to 1m. Defaults to 25ms.
+                    type: string
+                  codes:
+                    description: Response statuses from 400 to 599 to retry, besides connection errors.
+                    items:
+                      type: integer
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               targetRefs:
                 description: The Gateways or MeshGateways, or single listeners of them. Required.
                 items:
@@ -2161,6 +2185,28 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              timeouts:
+                description: The timeouts of requests and client connections. Those of a rule override them.
+                properties:
+                  connectionIdle:
+                    description: Time for which a client's connection may have no request. Defaults to 16m.
+                    type: string
+                  request:
+                    description: >-
+                      Time from the end of a request or gRPC call to the end of its response, with
+                      all retries. `0s` disables it. Defaults to that on a Gateway, and to 15s on a
+                      MeshGateway.
+                    type: string
+                  requestHeaders:
+                    description: Time in which a client must send the headers of a request. Defaults to 10s.
+                    type: string
+                  streamIdle:
+                    description: >-
+                      Time for which a request, stream or WebSocket may have no data. `0s` disables
+                      it. Defaults to 30m.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               tls:
                 description: The TLS versions, and when certificates are loaded.
                 properties:
