@@ -128,7 +128,7 @@ impl Default for BudgetIndex {
 }
 
 /// Returns the key that a zone's own object and its copy of a global one have in common.
-fn written_key(key: &ResourceKey) -> ResourceKey {
+pub(crate) fn written_key(key: &ResourceKey) -> ResourceKey {
     let kind = key.kind.as_str();
     ResourceKey::new(kind, "", api::original_name(kind, &key.name))
 }

@@ -44,8 +44,10 @@ pub struct ProtectionIndex {
     /// The number of matches of MeshHTTPRoutes on a listener. They replace its MeshGatewayRoutes.
     mesh_http_matches: OrdMap<HostKey, usize>,
     pub(crate) routes: OrdMap<ResourceKey, Arc<Route>>,
-    /// The routes that name each ListenerSet, by the key that it was written with.
-    routes_by_set: KeyPairs,
+    /// The routes that name each Gateway or ListenerSet, by the key that it was written with.
+    routes_by_parent: KeyPairs,
+    /// The ListenerSets that name each Gateway, by the key that it was written with.
+    sets_by_gateway: KeyPairs,
     hosts: OrdMap<HostKey, HostMatches>,
     pub(crate) policies: OrdMap<ResourceKey, Arc<Restriction>>,
     pub(crate) by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
@@ -217,16 +219,19 @@ impl ProtectionIndex {
         mut parents: Vec<(ResourceKey, Option<Arc<Resource>>)>,
         namespaces: &BTreeSet<&str>,
     ) -> BTreeSet<ResourceKey> {
-        let has_gateway = parents
-            .iter()
-            .any(|(key, _)| key.kind.as_str() == "Gateway");
-        if has_gateway || !namespaces.is_empty() {
+        let attached = self.sets_of(parents.iter().map(|(key, _)| key));
+        for key in attached {
+            if let Some(parent) = self.parents.get(&key) {
+                parents.push((key, Some(Arc::clone(&parent.resource))));
+            }
+        }
+        if !namespaces.is_empty() {
             let sets = self.parents.iter().filter(|(key, _)| {
                 let namespace = api::original_name("ListenerSet", &key.name)
                     .rsplit('.')
                     .next();
                 key.kind.as_str() == "ListenerSet"
-                    && (has_gateway || namespace.is_some_and(|name| namespaces.contains(name)))
+                    && namespace.is_some_and(|name| namespaces.contains(name))
             });
             parents.extend(sets.map(|(key, parent)| (key.clone(), Some(parent.resource.clone()))));
         }
@@ -245,7 +250,8 @@ impl ProtectionIndex {
                     listeners: listeners.clone(),
                 })
             });
-            let old = set(&mut self.parents, &key, new);
+            let old = set(&mut self.parents, &key, new.clone());
+            self.link_set(&key, old.as_deref(), new.as_deref());
             if old.as_ref().is_some_and(|old| old.listeners == listeners) {
                 continue;
             }

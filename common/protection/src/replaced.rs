@@ -3,7 +3,7 @@
 //! The resources do not say for certain which proxies and addresses a gateway gets. Such a write is
 //! therefore refused, but closes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torii_resource::ResourceKey;
 use torii_resource::edge::{GatewayPort, Requests};
@@ -25,7 +25,17 @@ impl Search<'_> {
         matches: &[&RouteMatch],
         losses: &mut BTreeSet<Loss>,
     ) -> Result<(), TooComplex> {
-        let candidates = self.before.port_listeners();
+        let mut deleted: BTreeMap<&GatewayPort, &Listener> = BTreeMap::new();
+        for parent in parents
+            .iter()
+            .filter_map(|key| self.before.parents.get(key))
+        {
+            for old in &parent.listeners {
+                if !self.after.parents.contains_key(&old.gateway) {
+                    deleted.insert(old.port.as_ref(), old.as_ref());
+                }
+            }
+        }
         let changed = parents.iter().filter_map(|key| self.after.parents.get(key));
         for new in changed
             .flat_map(|parent| &parent.listeners)
@@ -34,6 +44,8 @@ impl Search<'_> {
             if self.before.listener_for(&new.port, &new.hostname).is_some() {
                 continue;
             }
+            let mut candidates = self.before.port_listeners(&new.gateway);
+            candidates.extend(deleted.values().copied());
             let ports: BTreeSet<&GatewayPort> = candidates
                 .iter()
                 .filter(|old| self.may_replace(new, old))
