@@ -15,6 +15,7 @@
 //! Only objects of the global control plane count, so a zone cannot ask for a certificate.
 
 mod edge;
+mod gateways;
 mod graph;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,14 +76,14 @@ pub(crate) enum Moved {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayPlacement {
     view: View,
-    gateways: Arc<BTreeMap<NamespacedName, GatewayZones>>,
+    gateways: OrdMap<NamespacedName, GatewayZones>,
+    /// The values of `gateways`, each once.
+    distinct_zones: Arc<[GatewayZones]>,
     meshes: Arc<BTreeMap<String, GatewayZones>>,
     /// The ReferenceGrants for Secrets.
     grants: Arc<[(NamespacedName, ReferenceGrant)]>,
     /// The Gateway of each ListenerSet.
     listener_sets: OrdMap<NamespacedName, NamespacedName>,
-    /// Without a ListenerSet, the parents of most routes need not be decoded.
-    has_listener_sets: bool,
     graph: Graph,
 }
 
@@ -94,7 +95,6 @@ impl GatewayPlacement {
                 .list("ReferenceGrant")
                 .filter_map(secret_grant)
                 .collect(),
-            has_listener_sets: view.list("ListenerSet").next().is_some(),
             ..Self::default()
         };
         placement.read_zones();
@@ -119,13 +119,12 @@ impl GatewayPlacement {
             .filter(|key| key.kind.as_str() == "ReferenceGrant")
             .flat_map(|key| [old.view.get(key), view.get(key)])
             .any(|grant| grant.and_then(secret_grant).is_some());
-        if has_secret_grant || !self.has_listener_sets && view.list("ListenerSet").next().is_some()
-        {
+        self.view = view.clone();
+        let mut moved = Vec::new();
+        if has_secret_grant || !self.add_gateways(&old.view, changed, &mut moved) {
             *self = Self::new(view);
             return Moved::All;
         }
-        self.view = view.clone();
-        let mut moved = Vec::new();
         let mut targets = BTreeSet::new();
         for key in changed {
             let before = old.view.get(key);
@@ -171,10 +170,7 @@ impl GatewayPlacement {
                     .any(|kind| view.list(kind).next().is_some());
             }
         }
-        if changed
-            .iter()
-            .any(|key| matches!(key.kind.as_str(), "Gateway" | "Mesh"))
-        {
+        if changed.iter().any(|key| key.kind.as_str() == "Mesh") {
             self.read_zones();
             moves_all |= self.gateways != old.gateways;
         }
@@ -183,26 +179,6 @@ impl GatewayPlacement {
         } else {
             Moved::Only(self.graph.with_dependents(moved))
         }
-    }
-
-    fn read_zones(&mut self) {
-        let view = &self.view;
-        let gateways = view.list("Gateway").map(|gateway| {
-            let zones = GatewayZones {
-                selected: ZoneSelection::from_labels(&gateway.labels),
-                mesh: mesh_zones(view, gateway.label(label::MESH).unwrap_or("default")),
-            };
-            (SourceMeta::of(gateway).name, zones)
-        });
-        self.gateways = Arc::new(gateways.collect());
-        let meshes = view.list("Mesh").map(|mesh| {
-            let zones = GatewayZones {
-                selected: ZoneSelection::All,
-                mesh: mesh_zones(view, &mesh.key.name),
-            };
-            (mesh.key.name.clone(), zones)
-        });
-        self.meshes = Arc::new(meshes.collect());
     }
 
     fn put_listener_set(&mut self, resource: &Resource, is_present: bool) {
@@ -238,32 +214,32 @@ impl GatewayPlacement {
             "ListenerSet" => {
                 let name = SourceMeta::of(resource).name;
                 let set = ListenerSet::decode(&resource.spec).unwrap_or_default();
-                let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) else {
-                    return BTreeSet::new();
-                };
-                self.secret_links(&gateway, "ListenerSet", &name, certificates(&set.listeners))
+                let mut links = self.parent_links(resource);
+                if let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) {
+                    let secrets = certificates(&set.listeners);
+                    links.extend(self.secret_links(&gateway, "ListenerSet", &name, secrets));
+                }
+                links
             }
             "ACMECertificate" => edge::certificate_links(resource),
             "RetainedMatches" => edge::retained_links(resource),
-            kind if has_parents(kind) && gateway_api::is_kind(kind) => self.route_links(resource),
+            kind if has_parents(kind) && gateway_api::is_kind(kind) => self.parent_links(resource),
             kind if policy_kind(kind).is_some() => edge::policy_links(resource),
             _ => BTreeSet::new(),
         }
     }
 
-    /// A route has no link to a Gateway, because all objects move when one does.
-    fn route_links(&self, route: &Resource) -> BTreeSet<Link> {
+    /// A route or ListenerSet has a link to a Gateway only while that is missing, which saves memory.
+    /// All objects move when an existing Gateway does.
+    fn parent_links(&self, child: &Resource) -> BTreeSet<Link> {
         let mut links = BTreeSet::new();
-        let policies = if ROUTES_WITH_FILTERS.contains(&route.key.kind.as_str()) {
-            filter_references(route)
+        let policies = if ROUTES_WITH_FILTERS.contains(&child.key.kind.as_str()) {
+            filter_references(child)
         } else {
             BTreeSet::new()
         };
-        if policies.is_empty() && !self.has_listener_sets {
-            return links;
-        }
-        let namespace = SourceMeta::of(route).name.namespace;
-        for reference in parent_refs(route) {
+        let namespace = SourceMeta::of(child).name.namespace;
+        for reference in parent_refs(child) {
             let Some((kind @ ("Gateway" | "ListenerSet"), name)) = reference.target(&namespace)
             else {
                 continue;
@@ -273,7 +249,10 @@ impl GatewayPlacement {
                 links.insert((Node::Object(policy.clone()), parent.clone()));
             }
             if kind == "ListenerSet" {
-                links.insert((Node::Target(route.key.clone()), parent));
+                links.insert((Node::Target(child.key.clone()), parent));
+            } else if !self.gateways.contains_key(&name) {
+                let missing = Node::Ancestor(Ancestor::Gateway(name));
+                links.insert((Node::Target(child.key.clone()), missing));
             }
         }
         links
@@ -390,8 +369,8 @@ impl GatewayPlacement {
             }
             kind if EDGE_KINDS.contains(&kind) => self.linked_zones(&resource.key),
             _ => self
-                .gateways
-                .values()
+                .distinct_zones
+                .iter()
                 .chain(self.linked_zones(&resource.key))
                 .collect(),
         }

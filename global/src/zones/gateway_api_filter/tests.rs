@@ -31,15 +31,20 @@ fn listener_set(name: &str, gateway: &str, secret: &str) -> Resource {
     )
 }
 
+fn gateway(name: &str, zone: &str, secret: &str) -> Resource {
+    let listener = json!({ "name": "https", "tls": { "certificateRefs": [{ "name": secret }] } });
+    let mut gateway = object("Gateway", name, &json!({ "listeners": [listener] }));
+    gateway.labels.insert(label::ZONES, zone);
+    gateway
+}
+
 fn initial_view() -> View {
     let mut all = vec![
         object("Mesh", "default", &json!({})),
         listener_set("first.x", "east", "none"),
     ];
     for zone in ["east", "west"] {
-        let mut gateway = object("Gateway", &format!("{zone}.x"), &json!({}));
-        gateway.labels.insert(label::ZONES, zone);
-        all.push(gateway);
+        all.push(gateway(&format!("{zone}.x"), zone, "none"));
     }
     all.into_iter().collect()
 }
@@ -57,7 +62,8 @@ fn versions() -> Vec<Resource> {
             "order.x",
             &json!({ "secretName": name }),
         ));
-        for gateway in ["east", "west"] {
+        all.extend(["east", "west"].map(|zone| gateway("late.x", zone, name)));
+        for gateway in ["east", "west", "late"] {
             all.extend(["a.x", "b.x"].map(|set| listener_set(set, gateway, name)));
         }
         for filters in [json!([]), json!([filter])] {
@@ -65,8 +71,16 @@ fn versions() -> Vec<Resource> {
             all.push(object("HTTPRoute", "a.x", &spec));
         }
     }
-    for kind in ["HTTPRoute", "ListenerSet"] {
-        let spec = json!({ "targetRefs": [{ "kind": kind, "name": "a" }], "apiKey": { "secretRef": { "name": "keys" } } });
+    for filters in [json!([]), json!([filter])] {
+        let spec = json!({ "parentRefs": [{ "name": "late" }], "rules": [{ "filters": filters }] });
+        all.push(object("HTTPRoute", "a.x", &spec));
+    }
+    for (kind, name) in [
+        ("HTTPRoute", "a"),
+        ("ListenerSet", "a"),
+        ("Gateway", "late"),
+    ] {
+        let spec = json!({ "targetRefs": [{ "kind": kind, "name": name }], "apiKey": { "secretRef": { "name": "keys" } } });
         all.push(object("AuthenticationPolicy", "login.x", &spec));
     }
     all
@@ -116,13 +130,25 @@ fn check_history(batches: Vec<Vec<(Resource, bool)>>) {
             && let Some((after, batch)) =
                 view.preview(proposal, jiff::Timestamp::UNIX_EPOCH).unwrap()
         {
-            history.push((batch, placed(&after)));
+            let late = ResourceKey::new("Gateway", "", "late.x");
+            let old_zone = view
+                .get(&late)
+                .and_then(|stored| stored.label(label::ZONES));
+            let new_zone = after
+                .get(&late)
+                .and_then(|stored| stored.label(label::ZONES));
+            let needs_snapshot = old_zone.is_some() && old_zone != new_zone;
+            history.push((batch, placed(&after), needs_snapshot));
             view = after;
         }
     }
     // The stream lags behind `view` until the last batch.
-    for (batch, expected) in history {
-        assert!(!filter.apply_batch(&batch, &view), "no snapshot is needed");
+    for (batch, expected, needs_snapshot) in history {
+        assert_eq!(filter.apply_batch(&batch, &view), needs_snapshot);
+        if needs_snapshot {
+            received = expected;
+            continue;
+        }
         let mut changed = PeerChanges {
             checkpoint: checkpoint("", batch.epoch, batch.revision),
             types: encode_batch(&scope(Variant::Torii), &batch),
@@ -142,6 +168,17 @@ fn check_history(batches: Vec<Vec<(Resource, bool)>>) {
         }
         assert_eq!(received, expected);
     }
+}
+
+#[test]
+fn first_gateway_of_zone_needs_snapshot() {
+    let view = initial_view();
+    let added = gateway("north.x", "north", "none");
+    let key = added.key.clone();
+    let stored = view.iter().map(Arc::as_ref).cloned();
+    let after: View = stored.chain([added]).collect();
+    let moved = GatewayPlacement::new(&view).update(&after, &[&key].into());
+    assert_eq!(moved, Moved::All);
 }
 
 fn writes() -> impl Strategy<Value = Vec<(Resource, bool)>> {
