@@ -2,6 +2,7 @@
 
 mod ready;
 mod start;
+mod stdout;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -51,6 +52,12 @@ impl AgentFlags {
         command.args(self.envoy_options().arguments(&prepared.bootstrap));
         if control.generation > 0 {
             command.stdin(Stdio::null());
+        }
+        match stdout::reopenable(io::stdout()) {
+            Ok(output) => {
+                command.stdout(output);
+            }
+            Err(error) => tracing::warn!(%error, "access logs to /dev/stdout may fail"),
         }
         let port = Cell::new(prepared.readiness_port.take());
         let serving = async {

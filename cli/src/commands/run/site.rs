@@ -52,7 +52,7 @@ pub(super) struct SiteArgs {
     #[arg(long, requires = "from")]
     pub(super) failover: bool,
 
-    /// File that gets a line for each request, on each host. In a terminal, it can be /dev/stdout
+    /// File that gets a line for each request, on each host. It can be /dev/stdout
     #[arg(long, value_name = "FILE", requires = "from", value_parser = parse_log_path)]
     access_log: Option<String>,
 
