@@ -206,6 +206,11 @@ def test_rejected_route_comes_with_the_switch_to_tables_per_host(site):
 @pytest.mark.parametrize("site", ["HTTPRoute", "MeshGatewayRoute"], indirect=True)
 def test_last_accepted_patch_and_stand_ins_survive_restarts(site):
     site.serve(*bystanders(site), patch(script({"inlineString": MARKING_SCRIPT})))
+    # A listener that still drains would keep the earlier tables, and hide a switch to rejected ones.
+    proxy = site.deployment.processes[proxy_name(site.east)]
+    proxy.stop()
+    proxy.start()
+    assert wait_until(site.status) == 200
     add_culprit(site, patch(INVALID_HOSTS), *with_invalid_action(site))
     revoke_key(site)
     restart_zone_and_proxy(site)

@@ -186,14 +186,10 @@ impl Containment {
 impl Proxy {
     /// Serves the newest render, unless it must be tried first. Returns the next phase.
     fn serve_latest(&mut self) -> Phase {
-        let snapshot = &self.latest.config.snapshot;
-        let tables = tables_of_switch(&self.served.snapshot, snapshot);
-        if !tables.is_empty() {
-            let running = RunningSearch::new(self.latest.clone(), &tables, Cause::Switch);
-            if running.trial.is_some() {
-                return Phase::Searching(running);
-            }
+        if let Some(running) = self.search_switch(&self.latest) {
+            return Phase::Searching(running);
         }
+        let snapshot = &self.latest.config.snapshot;
         self.unexplained.retain(|((type_url, name), version)| {
             snapshot.get(*type_url, name).is_some_and(|resource| resource.version == *version)
                 // The xDS server fills a slot by itself.
@@ -201,6 +197,16 @@ impl Proxy {
         });
         self.served = self.latest.config.clone();
         Phase::Idle
+    }
+
+    /// Starts a search in the tables of `next` that must be tried before a listener switches to them.
+    fn search_switch(&self, next: &Version) -> Option<Box<RunningSearch>> {
+        let tables = tables_of_switch(&self.served.snapshot, &next.config.snapshot);
+        if tables.is_empty() {
+            return None;
+        }
+        let running = RunningSearch::new(next.clone(), &tables, Cause::Switch);
+        running.trial.is_some().then_some(running)
     }
 
     fn desired(&self) -> DesiredConfig {
@@ -358,6 +364,7 @@ impl Engine {
         let mut unexplained = BTreeSet::new();
         let mut is_changed = false;
         let is_retry = matches!(running.cause, Cause::Retry);
+        let is_switch = matches!(running.cause, Cause::Switch);
         match running.cause {
             _ if !found.is_empty() && gateway_key(&inputs.shared).is_some() => {
                 is_changed = records.edit_rejections(&inputs, |all| all.merge(found))
@@ -370,11 +377,13 @@ impl Engine {
         }
         let records = records.clone();
         let served = (!is_retry).then(|| self.render_again(id, running.version, records));
-        let parts = served
+        let new_part = served
             .iter()
-            .flat_map(|served| served.inputs.shared.withheld());
-        let mut new_parts = parts.filter(|(part, _)| !inputs.shared.withheld().contains_key(part));
-        if is_changed && let Some((_, cause)) = new_parts.next() {
+            .flat_map(|served| served.inputs.shared.withheld())
+            .find(|(part, _)| !inputs.shared.withheld().contains_key(part));
+        // A search that finds a part leaves the patches untried.
+        let must_repeat = is_switch && new_part.is_some();
+        if is_changed && let Some((_, cause)) = new_part {
             tracing::warn!(proxy = %id, cause = %untrusted_message(cause), "serving the gateway without what Envoy rejects; see `torii status`");
         }
         // The render reports the errors, which must be visible before Envoy acknowledges the rest. It
@@ -393,6 +402,9 @@ impl Engine {
         self.publish_phase(id, |proxy| {
             proxy.unexplained.extend(unexplained);
             if let Some(served) = served {
+                if must_repeat && let Some(running) = proxy.search_switch(&served) {
+                    return Phase::Searching(running);
+                }
                 proxy.served = served.config;
             }
             Phase::Delivering
