@@ -3,6 +3,32 @@ type: Mesh
 name: default
 mtls: { enabledBackend: ca-1, backends: [{ name: ca-1, type: builtin }] }
 meshServices: { mode: Everywhere }
+skipCreatingInitialPolicies: ["*"]
+---
+# Kuma's default policies for sidecars, as an import brings them.
+type: MeshTimeout
+mesh: default
+name: mesh-timeout-all-default
+spec:
+  targetRef: { kind: Mesh, proxyTypes: [Sidecar] }
+  from:
+    - targetRef: { kind: Mesh }
+      default: { connectionTimeout: 10s, idleTimeout: 2h, http: { requestTimeout: 0s, streamIdleTimeout: 1h, maxStreamDuration: 0s } }
+  to:
+    - targetRef: { kind: Mesh }
+      default: { connectionTimeout: 5s, idleTimeout: 1h, http: { requestTimeout: 15s, streamIdleTimeout: 30m } }
+---
+type: MeshRetry
+mesh: default
+name: mesh-retry-all-default
+spec:
+  targetRef: { kind: Mesh }
+  to:
+    - targetRef: { kind: Mesh }
+      default:
+        tcp: { maxConnectAttempt: 5 }
+        http: { numRetries: 5, perTryTimeout: 16s, backOff: { baseInterval: 25ms, maxInterval: 250ms } }
+        grpc: { numRetries: 5, perTryTimeout: 16s, backOff: { baseInterval: 25ms, maxInterval: 250ms } }
 ---
 type: MeshTrafficPermission
 mesh: default

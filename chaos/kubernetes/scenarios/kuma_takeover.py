@@ -144,7 +144,7 @@ def check_updates(zones, name):
 def take_over(zones):
     east, (pods, addresses) = zones.east, (kuma_pods(zones.east), vips(zones.east))
     # After the way back, the check refuses until the listeners that Kuma removed have drained.
-    zones.until("the check passes", CHECK.strip())
+    zones.until("the check passes", f"({CHECK.strip()}) > check.log 2>&1")
     run_step(zones, REPLACE)
     store = kuma_store(zones)
     run_step(zones, MOVE)
