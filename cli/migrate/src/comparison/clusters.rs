@@ -112,7 +112,11 @@ impl Clusters {
                     .map(|entry| text(&entry["name"])),
             );
         }
-        !names.is_empty() && names.iter().all(|name| self.fields(name)["type"] == "EDS")
+        !names.is_empty()
+            && names
+                .iter()
+                .map(|name| self.fields(name))
+                .all(|cluster| cluster["type"] == "EDS" || is_for_pods(cluster))
     }
 
     /// Returns whether an entry of `backends` can reach anything.
@@ -304,7 +308,7 @@ fn convert(mut cluster: Value, subset: &Value, zone: &str) -> Part {
             .any(|prefix| text(&name).starts_with(prefix))
     };
     part.scope_if(
-        is_discovered || has_prefix(&GENERATED_PREFIXES),
+        is_discovered || is_for_pods(&part.fields) || has_prefix(&GENERATED_PREFIXES),
         Scope::Generated,
     );
     part.scope_if(has_prefix(&COLLECTOR_PREFIXES), Scope::Collector);
@@ -317,4 +321,15 @@ pub(super) fn address(address: &Value) -> String {
         Some(socket) => format!("{}:{}", text(&socket["address"]), socket["portValue"]),
         None => text(&address["pipe"]["path"]).to_owned(),
     }
+}
+
+/// Returns whether a cluster reaches the sidecar of the pod that the application addressed, which must
+/// present an identity of the mesh.
+fn is_for_pods(cluster: &Value) -> bool {
+    let names = find_all(&cluster["transportSocket"], "matchTypedSubjectAltNames");
+    cluster["type"] == "ORIGINAL_DST"
+        && names
+            .into_iter()
+            .flat_map(items)
+            .any(|name| name["sanType"] == "URI")
 }

@@ -257,6 +257,17 @@
     chain: [[null, closed], [closed, null]]
     cluster.lbSubsetConfig: [['*', null]]
 
+- reason: a zone proxy without services keeps its port open
+  in: [zoneProxy, empty]
+  fields:
+    listener: [[null, present]]
+
+# Kuma has a chain for the placeholder port of a pod without a Service.
+- reason: the same effect is written differently
+  in: [passthrough, inbound]
+  fields:
+    chain: [[closed, null]]
+
 - reason: a sidecar on a host without IPv6 does not listen on it
   in: [passthrough, ipv6]
   fields:

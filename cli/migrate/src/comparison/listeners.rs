@@ -95,6 +95,11 @@ impl Reader<'_> {
                 part.add(child.label.clone(), child);
             }
         }
+        let is_empty = part
+            .children
+            .values()
+            .all(|child| child.kind != "chain" || child.scopes.contains(&Scope::Closed));
+        part.scope_if(is_empty, Scope::Empty);
         part.fields = listener;
         Ok(Some(part))
     }

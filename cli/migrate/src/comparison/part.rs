@@ -27,6 +27,8 @@ pub(super) enum Scope {
     Ipv6,
     /// A filter chain that closes every connection.
     Closed,
+    /// A listener that has only such chains.
+    Empty,
     /// A listener or filter chain whose backends are all proxies, which authorize the client.
     ToProxies,
     /// A connection manager that does not take the client's address from a header.

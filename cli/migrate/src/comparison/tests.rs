@@ -124,6 +124,19 @@ fn equal_configurations_have_no_difference() {
 }
 
 #[test]
+fn added_listener_of_egress_blocks_only_if_it_serves_something() {
+    let resources = parse(&RESOURCES.replace("mtls:", "routing: {zoneEgress: true}\nmtls:"));
+    let without_listeners = |resources: &[KumaDocument]| {
+        let torii = Rendering::new("egress", resources);
+        let mut kuma = torii.document.clone();
+        kuma["listeners"] = json!({"kuma:envoy:admin": {"name": "kuma:envoy:admin"}});
+        torii.blocking(&kuma)
+    };
+    assert_eq!(without_listeners(&resources[..1]), [""; 0]);
+    assert_has(&without_listeners(&resources), "listener is added");
+}
+
+#[test]
 fn changes_to_imported_copy_block() {
     for (proxy, from, to, expected) in [
         (
