@@ -184,7 +184,7 @@ fn set_versions() -> Vec<Resource> {
         for hostname in ["a.example.com", "b.example.com", "*.example.com", "*"] {
             let https = listener("l", "HTTPS", hostname, "tls");
             let unserved = listener("m", "HTTPS", hostname, "other");
-            let http = listener("n", "HTTP", hostname, "tls");
+            let http = listener("o", "HTTP", hostname, "tls");
             for (parent, listeners) in [
                 ("one", format!("{https}, {http}")),
                 ("one", format!("{https}, {unserved}")),
