@@ -4,7 +4,7 @@ import base64
 
 from chaos.local.resources import GATEWAY_API, certificate_secrets
 from chaos.product import backends, credentials
-from chaos.product.model import PATHS, PLATFORM, TEAMS, ZONES, failover_sources, hostname, other, plain_services, route_name, service_name
+from chaos.product.model import PATHS, PLATFORM, TEAMS, ZONES, hostname, other, plain_services, route_name, service_name
 
 VERSION_LABEL = "example.com/version"
 TCP_PORT, VAULT_PORT = 9000, 8080
@@ -213,7 +213,7 @@ class Documents:
         if config.global_traffic:
             spec = {"health": {}}
             if config.global_traffic == "failover":
-                spec["failover"] = {"zones": [{"from": [zone], "to": [other(ZONES, zone)]} for zone in failover_sources(self.options)]}
+                spec["failover"] = {"zones": [{"from": [zone], "to": [other(ZONES, zone)]} for zone in ZONES]}
             documents.append(self.policy(PLATFORM, "GlobalTrafficPolicy", "edge", "edge", spec))
         if config.patch:
             documents.append(self.patch(config.patch))

@@ -120,11 +120,6 @@ class Platform:
         return found
 
 
-def failover_sources(options):
-    """Returns the zones that may fail over. A proxy with its own address reports that of `torii run` as an error (X25)."""
-    return ("east",) if "separate-parts" in options else ZONES
-
-
 def hostname(team):
     return f"www.{team}.example.com"
 

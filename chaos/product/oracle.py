@@ -4,7 +4,7 @@ import dataclasses
 from dataclasses import field
 from typing import NamedTuple
 
-from chaos.product.model import ALTERNATIVES, BREAKING_PATCHES, EDITED_ROUTES, KEY_METHODS, PLATFORM, TEAMS, TOKEN_SOURCES, ZONES, failover_sources, other, route_name, service_name
+from chaos.product.model import ALTERNATIVES, BREAKING_PATCHES, EDITED_ROUTES, KEY_METHODS, PLATFORM, TEAMS, TOKEN_SOURCES, ZONES, other, route_name, service_name
 
 # The property that each check belongs to.
 CHECKS = {
@@ -253,7 +253,7 @@ def reaches_stock(state, zone, platforms):
 def must_fail_over(state, flow, service, platforms):
     zone = zone_of(flow.proxy)
     target = other(ZONES, zone)
-    if state.api != "HTTPRoute" or zone not in failover_sources(state.options) or service.endswith(("-stock", "-partner", "-tcp")):
+    if state.api != "HTTPRoute" or service.endswith(("-stock", "-partner", "-tcp")):
         return False
     if any(platform.global_traffic != "failover" or platform.mistakes() for platform in platforms):
         return False
