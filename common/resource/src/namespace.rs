@@ -9,6 +9,7 @@
 //! control plane, so [`check_stored`] applies the rules again.
 
 mod list;
+mod log_files;
 pub(crate) mod rules;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use crate::validation::{check_root, check_spec};
 use crate::violation::Violations;
 
 pub use list::{NAMESPACES_LABEL, NamespaceList};
+pub use log_files::log_files;
 pub use rules::check_proxy_tags;
 
 /// What an object of a namespaced kind may do in an application namespace.

@@ -58,7 +58,7 @@ pub(crate) fn is_cross_checked(kind: &str) -> bool {
 }
 
 /// Sets the label `torii.io/tenant` where it is due, and checks a policy against its data, and a tenant's
-/// resource for operators that read the proxy.
+/// resource for log files and operators that read the proxy.
 ///
 /// # Errors
 /// Returns 400 with the field of each reference whose data is unusable. It quotes no credential.
@@ -91,6 +91,7 @@ pub(crate) fn admit(
     let mut violations = data_violations(resource, after);
     if is_tenant && violations.is_empty() && stored.is_none_or(|old| old.spec != resource.spec) {
         violations = namespace::proxy_operators(resource);
+        violations.extend(namespace::log_files(resource));
     }
     if violations.is_empty() {
         Ok(())

@@ -104,7 +104,7 @@ impl GatewayAccessLog {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         let path = self.path();
         checker.printable("path", path);
-        // The owner of a Gateway need not own its host, and must not append to scripts, keys or the audit log.
+        // Even an administrator need not own the host, and must not append to scripts, keys or the audit log.
         let is_allowed = path == STDOUT || (path.starts_with('/') && path.ends_with("access.log"));
         checker.reject_if(
             !is_allowed,

@@ -7,6 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 
 use super::NamespaceAccess;
+use super::log_files::is_file;
 use crate::gateway_api::{GATEWAY_TAG, NamespacedName};
 use crate::json_kind::GoDuration;
 use crate::kind::Kind as _;
@@ -197,8 +198,7 @@ impl FieldChecker<'_> {
     /// Rejects a file that a producer would write in the proxies of other namespaces.
     pub(crate) fn producer_log_path(&mut self, field: &str, path: Option<&str>) {
         let reason = "would be written in the proxies of other namespaces: use /dev/stdout or /dev/stderr, or select the destination by labels to apply the policy only in this namespace";
-        let is_file = path.is_some_and(|path| !matches!(path, "/dev/stdout" | "/dev/stderr"));
-        self.reject_if(is_file, field, reason);
+        self.reject_if(path.is_some_and(is_file), field, reason);
     }
 
     /// Rejects a timer that would fire too often in the proxies of other namespaces.

@@ -6,10 +6,11 @@ use torii_ir::edge as ir;
 use torii_ir::{AccessLog, ClientTimeouts, Duration, LogSink, LogValue, Retry, Sourced};
 use torii_resource::edge as spec;
 use torii_resource::json_kind::GoDuration;
+use torii_resource::namespace::log_files;
 
 use super::ResolvedClientTraffic;
 use super::compile::{PolicyReader, duration, ranges, size};
-use crate::reference::ApiFailure;
+use crate::reference::{ApiFailure, resolved_refs};
 
 impl PolicyReader<'_, '_> {
     pub(super) fn client_traffic(
@@ -62,7 +63,7 @@ impl PolicyReader<'_, '_> {
             min_tls: tls.min_version.map(version),
             max_tls: tls.max_version.map(version),
             route_defaults: self.route_defaults(&timeouts, spec.retry).map(Arc::new),
-            access_log: spec.access_log.map(|log| Arc::new(self.access_log(&log))),
+            access_log: spec.access_log.and_then(|log| self.access_log(&log)),
         };
         Ok(ResolvedClientTraffic {
             settings,
@@ -114,10 +115,18 @@ impl PolicyReader<'_, '_> {
         })
     }
 
-    fn access_log(&self, log: &spec::GatewayAccessLog) -> AccessLog {
+    /// Leaves out a tenant's log file, which admission lets pass in the objects of a cluster. The rest of
+    /// the policy applies, because an invalid one would close its listeners.
+    fn access_log(&mut self, log: &spec::GatewayAccessLog) -> Option<Arc<AccessLog>> {
+        let files = log_files(self.resource);
+        if spec::is_tenant(self.resource) && !files.is_empty() {
+            let failure = ApiFailure::new("RefNotPermitted", files.to_string());
+            self.warnings.push(resolved_refs(&[failure]));
+            return None;
+        }
         let fields = spec::ACCESS_LOG_FIELDS
             .map(|(key, value)| (key.to_owned(), LogValue::Text(value.to_owned())));
-        AccessLog {
+        Some(Arc::new(AccessLog {
             source: self.source.resource.field("spec.accessLog"),
             sink: LogSink::File {
                 path: log.path().to_owned(),
@@ -125,6 +134,6 @@ impl PolicyReader<'_, '_> {
                 omit_empty_values: true,
             },
             conditions: Vec::new(),
-        }
+        }))
     }
 }

@@ -445,3 +445,24 @@ fn login_backend_needs_permission() {
         );
     }
 }
+
+#[test]
+fn log_file_of_tenant_is_left_out_and_reported() {
+    for (flags, path, is_logged) in [
+        ("", "/tmp/access.log", true),
+        ("tenant", "/dev/stdout", true),
+        ("tenant", "/tmp/access.log", false),
+    ] {
+        let id = format!("ClientTrafficPolicy infra/log {flags}");
+        let mut zone = zone();
+        zone.put(&id, &format!("{ON_GATEWAY}\naccessLog: {{path: {path}}}"));
+        let PolicyContent::ClientTraffic(traffic) = gateway_policy(&zone) else {
+            panic!("not a ClientTrafficPolicy");
+        };
+        assert_eq!(traffic.settings.access_log.is_some(), is_logged, "{id}");
+        if !is_logged {
+            let message = &zone.condition(&id, RESOLVED_REFS).message;
+            assert!(message.contains("spec.accessLog.path"), "{message}");
+        }
+    }
+}

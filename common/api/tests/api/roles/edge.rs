@@ -157,3 +157,26 @@ async fn policy_of_route_with_another_hostname_is_out_of_reach() {
         assert_eq!(response.status, 403);
     }
 }
+
+#[tokio::test]
+async fn tenant_cannot_log_to_file() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    let rules = "[{access: [CREATE, UPDATE], types: [Gateway, ClientTrafficPolicy, HealthCheck, MeshAccessLog, MeshHealthCheck]}]";
+    admin.applies(&role_for("cy", rules)).await;
+    let cy = User::new(&fixture, "cy", &[]);
+    for to_stdout in [
+        "{type: ClientTrafficPolicy, name: log.blog, spec: {targetRefs: [{kind: Gateway, name: edge}], accessLog: {path: /dev/stdout}}}",
+        "{type: MeshAccessLog, mesh: default, name: log, spec: {to: [{targetRef: {kind: Mesh}, default: {backends: [{type: File, file: {path: /dev/stdout}}]}}]}}",
+        "{type: MeshHealthCheck, mesh: default, name: log, spec: {to: [{targetRef: {kind: Mesh}, default: {eventLogPath: /dev/stdout, tcp: {}}}]}}",
+        "{type: HealthCheck, mesh: default, name: log, sources: [{match: {kuma.io/service: a}}], destinations: [{match: {kuma.io/service: b}}],
+          conf: {interval: 9s, timeout: 9s, unhealthyThreshold: 1, healthyThreshold: 1, eventLogPath: /dev/stdout, tcp: {}}}",
+    ] {
+        let to_file = to_stdout.replace("/dev/stdout", "/tmp/access.log");
+        let response = cy.apply(&to_file).await;
+        let text = response.text();
+        assert!(text.contains("a tenant may not write"), "{text}");
+        admin.applies(&to_file).await;
+        cy.applies(to_stdout).await;
+    }
+}
