@@ -259,4 +259,6 @@ pub struct Rejection {
     pub message: String,
     /// Global revision with which the resource was sent.
     pub revision: Revision,
+    /// Whether Envoy has accepted the same version without its logs and tracing.
+    pub is_served_without_logs: bool,
 }

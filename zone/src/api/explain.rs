@@ -107,6 +107,7 @@ impl ProxyQueryHandler {
                 rejections: status
                     .rejections
                     .into_iter()
+                    .filter(|rejection| !rejection.is_served_without_logs)
                     .map(|rejection| (rejection.resource, rejection.message))
                     .collect(),
                 endpoint_failure: Some(&|service, endpoint| {

@@ -60,6 +60,8 @@ pub(super) struct ProxyHealth {
     /// The resources that an Envoy rejected in the last configuration that it responded to. One that
     /// is not in `rejections` has changed since, and has no response yet.
     missing: BTreeSet<(TypeUrl, String)>,
+    /// Those in `rejections` or `missing` of which an Envoy lacks more than the logs and tracing.
+    unserved: BTreeSet<(TypeUrl, String)>,
     /// The errors about the parts that are replaced because Envoy rejects them, by object and field.
     withheld: BTreeMap<ResourceKey, BTreeMap<String, String>>,
     /// Why the Kubernetes cluster runs no proxy.
@@ -89,11 +91,12 @@ impl GatewayProxies {
             .answered
             .as_ref()
             .map(|answered| answered.local_revision);
-        let missing = status
+        let mut unserved: BTreeSet<_> = status
             .answered
             .into_iter()
-            .flat_map(|answered| answered.rejected);
-        self.health.missing.extend(missing);
+            .flat_map(|answered| answered.rejected)
+            .collect();
+        self.health.missing.extend(unserved.iter().cloned());
         self.health.has_proxy = true;
         self.health.has_synced |= answered.is_some();
         self.applied
@@ -101,10 +104,13 @@ impl GatewayProxies {
         self.answered.add(answered, !rejections.is_empty());
         for rejection in rejections {
             let resource = &rejection.resource;
-            let entry = self
-                .health
-                .rejections
-                .entry((rejection.type_url, resource.clone()));
+            let key = (rejection.type_url, resource.clone());
+            if rejection.is_served_without_logs {
+                unserved.remove(&key);
+            } else {
+                unserved.insert(key.clone());
+            }
+            let entry = self.health.rejections.entry(key);
             entry.or_insert_with(|| {
                 // A table, and the error about it, can be of another team than the reader of a condition.
                 if matches!(rejection.type_url, TypeUrl::Route | TypeUrl::Secret) {
@@ -116,6 +122,7 @@ impl GatewayProxies {
                 format!("Envoy of {id} rejected {resource}: {}", detail.trim())
             });
         }
+        self.health.unserved.extend(unserved);
     }
 
     /// Adds the error about a part that an Envoy rejects.
@@ -181,11 +188,19 @@ impl GatewayProxies {
 
     /// Returns the state for an object that uses the listeners, route configurations, slots, clusters
     /// and endpoints whose names `uses` accepts. Every object counts as using resources of other types.
-    pub(super) fn delivery(&self, uses: impl Fn(&str) -> bool) -> ObjectDelivery<'_> {
-        let is_used = |(type_url, name): &(TypeUrl, String)| match type_url {
+    /// A resource that is served without its logs counts as rejected only with `needs_logs`.
+    pub(super) fn delivery(
+        &self,
+        needs_logs: bool,
+        uses: impl Fn(&str) -> bool,
+    ) -> ObjectDelivery<'_> {
+        let uses_resource = |(type_url, name): &(TypeUrl, String)| match type_url {
             TypeUrl::Listener | TypeUrl::Route | TypeUrl::Cluster | TypeUrl::Endpoint => uses(name),
             TypeUrl::ExtensionConfig if name.starts_with(SLOT_PREFIX) => uses(name),
             _ => true,
+        };
+        let is_used = |resource: &(TypeUrl, String)| {
+            (needs_logs || self.health.unserved.contains(resource)) && uses_resource(resource)
         };
         let rejection = self
             .health

@@ -138,9 +138,24 @@ impl Session {
                     entry.message.clone()
                 },
                 revision: entry.revision,
+                is_served_without_logs: state.has_fallback(name)
+                    && entry
+                        .fallback
+                        .as_ref()
+                        .is_some_and(|fallback| self.lacks_only_logs(type_url, fallback)),
             })
         });
         entries.collect()
+    }
+
+    /// Returns false for the other fallbacks: a closed route table, and the unscoped form of a listener.
+    fn lacks_only_logs(&self, type_url: TypeUrl, fallback: &XdsResource) -> bool {
+        let Some(desired) = &self.desired else {
+            return false;
+        };
+        let original = desired.snapshot.get(type_url, &fallback.name);
+        type_url != TypeUrl::Route
+            && original.is_some_and(|original| original.scoped == fallback.scoped)
     }
 
     /// Returns whether every resource that can be sent has been sent, apart from rejected ones.

@@ -31,6 +31,7 @@ async fn patch_is_not_saved_as_accepted_while_nack_remains() {
         resource: "edge:HTTP:8080".to_owned(),
         message: "cannot bind".to_owned(),
         revision: Revision(5),
+        is_served_without_logs: false,
     };
 
     let mut saved = Vec::new();

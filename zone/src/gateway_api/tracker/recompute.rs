@@ -30,8 +30,9 @@ impl StatusTracker {
         };
         let none = GatewayProxies::default();
         let proxies_of = |gateway: &NamespacedName| self.proxies.get(gateway).unwrap_or(&none);
+        let needs_logs = key.kind.as_str() == "ClientTrafficPolicy";
         let delivery = |name: &NamespacedName, listener: Option<&str>| {
-            proxies_of(name).delivery(|resource| {
+            proxies_of(name).delivery(needs_logs, |resource| {
                 let gateway = gateways.get(name);
                 gateway.is_none_or(|gateway| uses(gateway, key, object, listener, resource))
             })

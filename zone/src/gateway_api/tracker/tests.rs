@@ -201,6 +201,7 @@ fn rejection_affects_only_what_envoy_does_not_have() {
         resource: "table".to_owned(),
         message: "bad".to_owned(),
         revision: Revision::ZERO,
+        is_served_without_logs: false,
     };
     let mut proxies = GatewayProxies::default();
     let status = ProxyStatus {
@@ -218,6 +219,38 @@ fn rejection_affects_only_what_envoy_does_not_have() {
     let mut proxies = GatewayProxies::default();
     proxies.add_connected(&id("gw"), proxy_status(Some(2), Some(3), &["table"]));
     assert_eq!(fixture.update(proxies), ["b Unknown"]);
+}
+
+#[test]
+fn rejected_log_affects_only_client_traffic_policy() {
+    let mut fixture = Fixture::served();
+    fixture.put("HTTPRoute", "b", route());
+    fixture.put("ClientTrafficPolicy", "log", policy(true));
+    let status = |is_served_without_logs| ProxyStatus {
+        rejections: vec![Rejection {
+            type_url: TypeUrl::Listener,
+            resource: "http".to_owned(),
+            message: "unable to open file".to_owned(),
+            revision: Revision::ZERO,
+            is_served_without_logs,
+        }],
+        answered: Some(AnsweredConfig {
+            local_revision: Revision(4),
+            rejected: [(TypeUrl::Listener, "http".to_owned())].into(),
+        }),
+        ..proxy_status(Some(2), None, &[])
+    };
+    let mut proxies = GatewayProxies::default();
+    proxies.add_connected(&id("gw"), status(true));
+    fixture.update(proxies);
+    assert!(fixture.last("b").holds());
+    assert_eq!(fixture.last("log").reason, reason::REJECTED);
+
+    let mut proxies = GatewayProxies::default();
+    proxies.add_connected(&id("other"), status(false));
+    proxies.add_connected(&id("gw"), status(true));
+    fixture.update(proxies);
+    assert_eq!(fixture.last("b").reason, reason::REJECTED);
 }
 
 #[test]
@@ -332,6 +365,7 @@ fn rejected_slot_ends_programmed_of_an_acknowledged_policy() {
             resource: "policies:table".to_owned(),
             message: "bad".to_owned(),
             revision: Revision::ZERO,
+            is_served_without_logs: false,
         }],
         ..proxy_status(Some(3), Some(4), &[])
     };

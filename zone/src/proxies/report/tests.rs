@@ -52,6 +52,7 @@ fn newer_snapshot_makes_rejected_proxy_pending() {
             resource: "edge".to_owned(),
             message: "no".to_owned(),
             revision: Revision(6),
+            is_served_without_logs: false,
         }],
         ..status(5, false)
     };

@@ -261,6 +261,7 @@ fn rejected_listener_falls_back_to_version_without_access_log() {
         rejections[0].message.contains("without access logs"),
         "{rejections:?}"
     );
+    assert!(rejections[0].is_served_without_logs);
 
     // The original version is retried, because the file may become available.
     let retry = envoy.other_timers.pop().unwrap();
