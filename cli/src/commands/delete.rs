@@ -232,8 +232,11 @@ impl Delete {
         };
         match result {
             Ok((revision, warnings)) => {
+                let prefix = format!("{title}: ");
                 for warning in warnings {
-                    error::warn(&format!("{title}: {warning}"), terminal);
+                    // The warnings that batches also return already name the resource.
+                    let text = warning.strip_prefix(&prefix).unwrap_or(&warning);
+                    error::warn(&format!("{prefix}{text}"), terminal);
                 }
                 print(&format!("{title} {verb}"))?;
                 Ok(DeleteOutcome::Deleted(revision))
