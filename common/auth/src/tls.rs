@@ -28,6 +28,7 @@ pub use self::error::TlsError;
 pub use self::files::{write_private, write_public};
 pub use self::handshake_error::explain_handshake_error;
 pub use self::identity::TlsIdentity;
+pub(crate) use self::pem::encode_pem;
 pub use self::pem::{certificates_from_pem, key_from_pem};
 pub use self::pinned::pinned_client_config;
 pub use self::trust_store::ReloadableTrustStore;

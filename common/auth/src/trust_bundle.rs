@@ -5,14 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use utoipa::ToSchema;
 
-use crate::tls::{TlsError, certificates_from_pem, fingerprint};
-
-/// Last line of a PEM certificate.
-const PEM_END: &str = "-----END CERTIFICATE-----";
+use crate::tls::{TlsError, encode_pem, fingerprint};
 
 /// The CAs of a cluster whose CA has been rotated at least once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -81,16 +79,16 @@ impl TrustBundle {
 }
 
 /// Splits PEM data into `(fingerprint, certificate)` pairs.
-fn split_certificates(pem: &str) -> Result<Vec<(String, String)>, TlsError> {
-    let blocks = pem
-        .split_inclusive(PEM_END)
-        .filter(|block| block.ends_with(PEM_END));
-    let parse = |block: &str| {
-        let certificate = certificates_from_pem(block.as_bytes())?;
-        let ca_fingerprint = certificate.first().map(fingerprint).unwrap_or_default();
-        Ok((ca_fingerprint, format!("{}\n", block.trim())))
-    };
-    blocks.map(parse).collect()
+fn split_certificates(text: &str) -> Result<Vec<(String, String)>, TlsError> {
+    let blocks = pem::parse_many(text).map_err(|_| TlsError::NoPem("certificate"))?;
+    let mut certificates = Vec::new();
+    for block in blocks {
+        if block.tag() == "CERTIFICATE" {
+            let der = CertificateDer::from(block.contents());
+            certificates.push((fingerprint(&der), encode_pem(&block)));
+        }
+    }
+    Ok(certificates)
 }
 
 #[cfg(test)]
@@ -107,7 +105,7 @@ mod tests {
     }
 
     fn count_certificates(pem: &str) -> usize {
-        pem.matches(PEM_END).count()
+        pem.matches("-----END CERTIFICATE-----").count()
     }
 
     #[test]

@@ -109,7 +109,8 @@ pub fn limiting_intermediate(bytes: &[u8]) -> Option<String> {
     Some(subject.chars().take(MAX_SUBJECT_CHARS).collect())
 }
 
-/// Returns the PEM certificate blocks embedded in `bytes`.
+/// Returns the PEM certificate blocks embedded in `bytes`. `pem::parse_many` would lose all of them
+/// if one block is malformed.
 fn pem_blocks(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     const BEGIN: &[u8] = b"-----BEGIN CERTIFICATE-----";
     const END: &[u8] = b"-----END CERTIFICATE-----";

@@ -15,7 +15,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::certificate::CertificateInfo;
 use super::error::TlsError;
-use super::pem::certificates_from_pem;
+use super::pem::{certificates_from_pem, encode_pem};
 
 /// Lifetime of a certificate that nothing renews, such as a CA that clients keep in a file. Its expiry
 /// could only cause an outage. It is also backdated to 2020, so that it is valid even if the clock
@@ -44,14 +44,16 @@ pub struct IssuedCertificate {
 impl IssuedCertificate {
     /// Parses PEM data that contains a certificate followed by its key.
     pub(crate) fn from_pem(text: &str) -> Result<Self, TlsError> {
-        let key = text
-            .find("-----BEGIN PRIVATE KEY-----")
+        let blocks = pem::parse_many(text).map_err(|_| TlsError::NoPem("certificate"))?;
+        let key = blocks
+            .iter()
+            .position(|block| block.tag() == "PRIVATE KEY")
             .ok_or(TlsError::NoPem("private key"))?;
-        let (certificate, key) = text.split_at(key);
-        certificates_from_pem(certificate.as_bytes())?;
+        let certificate_pem: String = blocks[..key].iter().map(encode_pem).collect();
+        certificates_from_pem(certificate_pem.as_bytes())?;
         Ok(Self {
-            certificate_pem: certificate.to_owned(),
-            key_pem: key.to_owned(),
+            certificate_pem,
+            key_pem: encode_pem(&blocks[key]),
         })
     }
 

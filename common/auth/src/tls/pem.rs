@@ -1,5 +1,6 @@
-//! Parses certificates and private keys in PEM format.
+//! Parses and encodes certificates and private keys in PEM format.
 
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -25,4 +26,9 @@ pub fn certificates_from_pem(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 /// Fails if there is no private key.
 pub fn key_from_pem(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::NoPem("private key"))
+}
+
+/// Encodes a PEM block with LF line endings.
+pub(crate) fn encode_pem(block: &Pem) -> String {
+    pem::encode_config(block, EncodeConfig::new().set_line_ending(LineEnding::LF))
 }

@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use pem::PemError;
 use prost::Message as _;
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
@@ -119,35 +118,25 @@ fn check_pem(pem: &[u8], checker: &mut FieldChecker<'_>) {
 
 /// Returns the labels of the PEM blocks in order, or why the text is not valid PEM. Text between
 /// blocks is ignored.
-fn pem_labels(text: &str) -> Result<Vec<&str>, String> {
+fn pem_labels(text: &str) -> Result<Vec<String>, &'static str> {
+    const UNTERMINATED: &str = "a PEM block does not end with the END line of its label";
+    const NOT_BASE64: &str = "a PEM block is not base64";
+
+    // The library's error can quote the input.
+    let blocks = pem::parse_many(text).map_err(|error| match error {
+        PemError::InvalidData(_) | PemError::InvalidHeader(_) => NOT_BASE64,
+        _ => UNTERMINATED,
+    })?;
+    // The library ignores a last block that has no end.
+    if text.matches("-----BEGIN ").count() != blocks.len() {
+        return Err(UNTERMINATED);
+    }
     let mut labels = Vec::new();
-    let mut lines = text.lines().map(str::trim);
-    while let Some(line) = lines.next() {
-        let Some(name) = boundary(line, "-----BEGIN ") else {
-            continue;
-        };
-        let mut body = String::new();
-        let mut end = None;
-        for line in lines.by_ref() {
-            end = boundary(line, "-----END ");
-            if end.is_some() {
-                break;
-            }
-            body.push_str(line);
+    for block in blocks {
+        if block.contents().is_empty() || block.headers().iter().next().is_some() {
+            return Err(NOT_BASE64);
         }
-        if end != Some(name) {
-            return Err(format!(
-                "the PEM block {name} does not end with -----END {name}-----"
-            ));
-        }
-        if body.is_empty() || STANDARD.decode(&body).is_err() {
-            return Err(format!("the PEM block {name} is not base64"));
-        }
-        labels.push(name);
+        labels.push(block.tag().to_owned());
     }
     Ok(labels)
-}
-
-fn boundary<'a>(line: &'a str, marker: &str) -> Option<&'a str> {
-    line.strip_prefix(marker)?.strip_suffix("-----")
 }
