@@ -402,12 +402,12 @@ impl Change {
         verdict: &mut Verdict<'_>,
         problems: impl Iterator<Item = &'a ReportedProblem>,
     ) {
-        // Whoever deletes a gateway, route or mesh expects what depended on it to be unserved.
+        // A user who deletes a gateway, route or mesh expects what depended on it to be unserved.
         let removes_traffic = self.changed().any(|(scope, write)| {
             *write == WriteKind::Deleted
                 && (scope.needs_gateway() || scope.key.kind.as_str() == Mesh::DESCRIPTOR.name)
         });
-        // Whoever writes a gateway together with its routes may be replacing the earlier routes.
+        // A user who writes a gateway together with its routes may be replacing the earlier routes.
         let scopes = || self.resources.iter().map(|(scope, _)| scope);
         let replaces_routes =
             scopes().any(ResourceScope::is_route) && scopes().any(ResourceScope::is_gateway);

@@ -163,7 +163,7 @@ impl RouteBackends<'_, '_> {
         if self.route.is_tenant && !self.allows_any_host() {
             return Err(fail(
                 "RefNotPermitted",
-                "is not allowed, because whoever added it may not change all gateways: use a Service, or ask an administrator to label the GatewayClass of every parent with torii.io/allow-external-name=true",
+                "is not allowed, because the user who added it may not change all gateways: use a Service, or ask an administrator to label the GatewayClass of every parent with torii.io/allow-external-name=true",
             ));
         }
         if self.usage == BackendUse::Udp {
@@ -184,7 +184,7 @@ impl RouteBackends<'_, '_> {
             HostAddress::Unix(_) if self.route.is_tenant => {
                 return Err(fail(
                     "RefNotPermitted",
-                    "is a Unix socket, and whoever added it may not change all gateways: use a Service",
+                    "is a Unix socket, and the user who added it may not change all gateways: use a Service",
                 ));
             }
             HostAddress::Unix(path) => (path, 0),
