@@ -381,8 +381,8 @@ impl Engine {
             .iter()
             .flat_map(|served| served.inputs.shared.withheld())
             .find(|(part, _)| !inputs.shared.withheld().contains_key(part));
-        // A search that finds a part leaves the patches untried.
-        let must_repeat = is_switch && new_part.is_some();
+        // A search after a NACK tries only what was rejected, and one that finds a part skips the patches.
+        let tables_untried = !is_switch || new_part.is_some();
         if is_changed && let Some((_, cause)) = new_part {
             tracing::warn!(proxy = %id, cause = %untrusted_message(cause), "serving the gateway without what Envoy rejects; see `torii status`");
         }
@@ -402,7 +402,7 @@ impl Engine {
         self.publish_phase(id, |proxy| {
             proxy.unexplained.extend(unexplained);
             if let Some(served) = served {
-                if must_repeat && let Some(running) = proxy.search_switch(&served) {
+                if tables_untried && let Some(running) = proxy.search_switch(&served) {
                     return Phase::Searching(running);
                 }
                 proxy.served = served.config;
