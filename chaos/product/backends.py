@@ -27,6 +27,9 @@ OFFICE_ADDRESS, OUTSIDE_ADDRESS = "198.51.100.1", "203.0.113.1"
 CDN_ADDRESS, CDN_HEADER = "192.0.2.1", "cf-connecting-ip"
 # Each authorization service also has the issuer's keys.
 KEYS_PATH = "/keys"
+# The first attempt of each request for this path gets 500.
+FLAKY_PATH = "/open/flaky"
+SLOW_PATH, SLOW_SECONDS = "/open/slow", 4
 FAILING_MODES = ("refuse", "hang", "500", "503", "close", "mostly-hang", "mostly-500", "mostly-503", "mostly-close")
 # A route still works with these.
 HARMLESS_MODES = ("mostly-404", "five-failures")
@@ -44,6 +47,7 @@ class Applications:
         # Real applications do not share their CPUs with the gateway.
         os.nice(-10)
         self.key_set = key_set
+        self.failed_requests = set()
         self.modes, self.counters, self.tls = {}, {}, {}
         for state, paths in certificates.items():
             self.tls[state] = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -72,6 +76,11 @@ class Applications:
             return web.json_response(self.key_set)
         if name.endswith("-authz"):
             return web.Response(status=200 if credentials.SESSION_COOKIE in request.headers.get("cookie", "") else 403)
+        if request.path == FLAKY_PATH and request.headers["x-request-id"] not in self.failed_requests:
+            self.failed_requests.add(request.headers["x-request-id"])
+            return web.Response(status=500)
+        if request.path == SLOW_PATH:
+            await asyncio.sleep(SLOW_SECONDS)
         # Checks must not use up the failures that are meant for clients.
         if request.path == CHECK_PATH and self.modes.get(endpoint, "").startswith(("five-", "mostly-")):
             return web.Response(status=404)

@@ -56,6 +56,24 @@ class Vault:
         self.expect(404, "/open")
 
 
+@action("apply")
+def set_listener_default(session, setting):
+    """Gives a listener `timeouts` or `retry`, which must change the response to a request."""
+    vault = Vault(session)
+    value, path, before, after = {
+        "timeouts": ({"request": "1s"}, backends.SLOW_PATH, 200, 504),
+        "retry": ({"attempts": 1, "codes": [500]}, backends.FLAKY_PATH, 500, 200),
+    }[setting]
+    if not session.documents.is_kuma:
+        # A rule's timeout overrides that of the listener.
+        del vault.open_route["spec"]["rules"][0]["timeouts"]
+    vault.open()
+    vault.expect(before, path)
+    vault.open(vault.policy("ClientTrafficPolicy", {setting: value}, session.documents.vault_listener()))
+    vault.expect(after, path)
+    vault.close()
+
+
 def limit_clients(key):
     """Returns the restriction that a limit needs, its `key`, and the headers of clients that must each have their own counter."""
 
