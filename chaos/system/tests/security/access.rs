@@ -17,6 +17,7 @@ mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 
 use http::Method;
@@ -114,6 +115,7 @@ impl Ports {
             ServerPort::Zone(Transport::Plain) => plain(self.zone, 5681),
             ServerPort::Kds => node(5685),
             ServerPort::Peers => node(5686),
+            ServerPort::ZonePeers => zone(5696),
             ServerPort::Xds => zone(5678),
             ServerPort::Diagnostics => plain(self.node, 5680),
         }
@@ -229,7 +231,7 @@ impl Table {
             let actual = classify(case, response);
             match case.port {
                 // Without a node certificate, the connection must fail regardless of the token.
-                ServerPort::Peers => actual.is_ok(),
+                ServerPort::Peers | ServerPort::ZonePeers => actual.is_ok(),
                 _ => actual != Ok(expected(*caller)),
             }
         });
@@ -328,6 +330,7 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
     let mut options = without_envoy().nodes(1).zones(&[ZONE]);
     options.global_arguments.push("--http".to_owned());
     options.zone_arguments.push("--http".to_owned());
+    options.zone_arguments.push("--raft".to_owned());
     let deployment = LocalDeployment::start(options).await.unwrap();
     let ports = Ports::new(&deployment);
     assert_eq!(
@@ -361,20 +364,21 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
         failures.join("\n")
     );
     assert_eq!(before, after, "rejected calls changed the state");
-    assert!(peer_port_accepts_node_certificate(&deployment, &table.ports).await);
+    let layout = deployment.layout();
+    let global_dir = layout.cluster_dir().join(layout.node_name(0));
+    let global_peer = SocketAddr::from((table.ports.node, 5686));
+    assert!(accepts_node(global_peer, &table.ports.global_ca, &global_dir).await);
+    let zone_dir = layout.data_dir(ZONE).join("node");
+    let zone_peer = SocketAddr::from((table.ports.zone, 5696));
+    assert!(accepts_node(zone_peer, &table.ports.zone_ca, &zone_dir).await);
     deployment.stop().await;
 }
 
-/// Returns whether the peer port accepts a node certificate. It accepts no other caller.
-async fn peer_port_accepts_node_certificate(deployment: &LocalDeployment, ports: &Ports) -> bool {
-    let dir = deployment
-        .layout()
-        .cluster_dir()
-        .join(deployment.layout().node_name(0));
+/// Returns whether a peer port accepts the node certificate in `dir`. It accepts no other caller.
+async fn accepts_node(address: SocketAddr, ca: &Path, dir: &Path) -> bool {
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let identity = TlsIdentity::from_pem(&read("node.crt"), &read("node.key")).unwrap();
-    let address = SocketAddr::from((ports.node, 5686));
-    let port = Port::secure(address, &ports.global_ca, Some(identity));
+    let port = Port::secure(address, ca, Some(identity));
     let connection = port.connect().await.unwrap();
     let request = connection.grpc_request("/torii.peer.v1.RaftPeer/Call");
     let response = connection.round_trip(request.body(full_body(grpc_frame(&[], 0))).unwrap());

@@ -21,6 +21,8 @@ pub(crate) enum ServerPort {
     Xds,
     /// Peer port of the global nodes.
     Peers,
+    /// Peer port of the nodes of a zone.
+    ZonePeers,
     /// Health and metrics port of either control plane.
     Diagnostics,
 }
@@ -34,7 +36,7 @@ pub(crate) enum Transport {
 /// Ports of a global node.
 pub(crate) const NODE_PORTS: [u16; 5] = [5680, 5681, 5682, 5685, 5686];
 /// Ports of a zone.
-pub(crate) const ZONE_PORTS: [u16; 4] = [5678, 5680, 5681, 5682];
+pub(crate) const ZONE_PORTS: [u16; 5] = [5678, 5680, 5681, 5682, 5696];
 
 /// gRPC services and the ports that serve them.
 pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
@@ -45,6 +47,8 @@ pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
     ("torii.status.v1.QueryPeer", ServerPort::Peers),
     ("torii.peer.v1.RaftPeer", ServerPort::Peers),
     ("torii.members.v1.MemberPeer", ServerPort::Peers),
+    ("torii.peer.v1.RaftPeer", ServerPort::ZonePeers),
+    ("torii.members.v1.MemberPeer", ServerPort::ZonePeers),
     (ADS, ServerPort::Xds),
     (LRS, ServerPort::Xds),
     (HDS, ServerPort::Xds),

@@ -145,6 +145,12 @@ pub(super) fn all_requests() -> Vec<AccessRequest> {
         }));
     }
     requests.push(AccessRequest {
+        port: ServerPort::ZonePeers,
+        action: Action::Peer,
+        operation: Operation::Rest(Method::POST, "/forwarded".to_owned()),
+        all_callers: true,
+    });
+    requests.push(AccessRequest {
         port: ServerPort::Xds,
         action: Action::Bootstrap,
         operation: Operation::Bootstrap,
