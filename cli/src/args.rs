@@ -4,6 +4,7 @@ mod help;
 
 use std::ffi::OsString;
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
@@ -90,16 +91,49 @@ impl Torii {
     /// Parses the command line and the environment variables that correspond to flags.
     pub(crate) fn parse_args(line: Vec<OsString>) -> Result<Self, clap::Error> {
         let mut command = without_empty_variables(command());
-        let mut matches = command.try_get_matches_from_mut(line)?;
+        let mut matches = command
+            .try_get_matches_from_mut(line)
+            .map_err(suggest_other_parent)?;
         let parsed = Self::from_arg_matches_mut(&mut matches);
         parsed.map_err(|error| error.format(&mut command))
     }
 }
 
+/// Suggests the full command if exactly one other parent has the unknown subcommand. Clap itself
+/// compares the name only with its siblings.
+fn suggest_other_parent(mut error: clap::Error) -> clap::Error {
+    if error.kind() == ErrorKind::InvalidSubcommand
+        && let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
+        && let [path] = paths_to(&Torii::command(), name).as_slice()
+    {
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::String(path.clone()),
+        );
+    }
+    error
+}
+
+/// Returns the visible commands called `name` below `parent`, such as `torii global snapshot`.
+fn paths_to(parent: &clap::Command, name: &str) -> Vec<String> {
+    let prefix = parent.get_name();
+    let mut paths = Vec::new();
+    for child in parent
+        .get_subcommands()
+        .filter(|child| !child.is_hide_set())
+    {
+        if child.get_name() == name {
+            paths.push(format!("{prefix} {name}"));
+        }
+        for path in paths_to(child, name) {
+            paths.push(format!("{prefix} {path}"));
+        }
+    }
+    paths
+}
+
 #[cfg(test)]
 mod tests {
-    use clap::error::ErrorKind;
-
     use super::*;
     use crate::argv::normalize;
 
@@ -161,6 +195,18 @@ mod tests {
         ] {
             let error = parse(line).unwrap_err();
             assert_eq!(error.exit_code(), 2, "{line}");
+        }
+    }
+
+    #[test]
+    fn unknown_subcommand_names_nearest_command() {
+        for (line, expected) in [
+            ("torii global adopt-zone", "'torii migrate adopt-zone'"),
+            ("torii snapshot save", "'torii global snapshot'"),
+            ("torii stauts", "'status'"),
+        ] {
+            let message = parse(line).unwrap_err().to_string();
+            assert!(message.contains(expected), "{line}: {message}");
         }
     }
 
