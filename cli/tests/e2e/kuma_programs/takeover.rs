@@ -177,6 +177,9 @@ async fn check_bad_input(site: &mut KumaSite) {
         .await;
     let delete = format!("{kumactl} delete dataplane east-stopped");
     site.runner.run(&delete).await;
+    // If Kuma stopped before it sends the deletion, the takeover would wait for this proxy.
+    site.until("torii get dataplanes > proxies.txt && ! grep east-stopped proxies.txt")
+        .await;
 
     site.runner.start(SECOND_ZONE).await;
     let both = "contested .* that runs Kuma is connected, and the zone at 10.1.0.10 is rejected";
