@@ -143,7 +143,7 @@ class Session:
 
     @property
     def timeout(self):
-        return IMPAIRED_SECONDS if self.state.impaired else 3 * PATIENCE_SECONDS
+        return IMPAIRED_SECONDS if self.state.impaired and self.faults else 3 * PATIENCE_SECONDS
 
     def torii(self, *arguments, **options):
         return self.deployment.torii(*arguments, **{"timeout": self.timeout, **options})
