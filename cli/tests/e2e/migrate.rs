@@ -127,7 +127,7 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
 
     // A zone with the name of Kuma's is no reason to import without a comparison.
     let import = format!("echo '{{type: Mesh, name: default}}' | torii migrate -f - {zone}");
-    let output = runner.run(&format!("{import} 2>&1; test $? = 1")).await;
+    let output = runner.run(&format!("{import} 2>&1; test $? = 2")).await;
     assert!(output.contains("--global-context"), "{output}");
     stop_deployment(deployment, runner).await;
 }
