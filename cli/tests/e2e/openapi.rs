@@ -60,9 +60,13 @@ const NEVER_SUCCEED_ON_ZONE: [&str; 6] = [
     "transferLeader",
 ];
 /// BackendServices and KubernetesServices stay in their zone. Only a new node can join, which
-/// `members.rs` tests.
-const NEVER_SUCCEED_ON_GLOBAL: [&str; 3] =
-    ["getBackendService", "getKubernetesService", "joinCluster"];
+/// `members.rs` tests. Only a connected Kuma zone sends settings.
+const NEVER_SUCCEED_ON_GLOBAL: [&str; 4] = [
+    "getBackendService",
+    "getKubernetesService",
+    "getKumaZoneSettings",
+    "joinCluster",
+];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-openapi`"]

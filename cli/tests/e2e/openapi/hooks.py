@@ -156,6 +156,8 @@ def make_valid(case):
         case "acceptKumaZone" | "reviewZoneAdoption" | "adoptZone":
             call("PUT", "/zones/kuma", json={"type": "Zone", "name": "kuma"})
             case.path_parameters = {"name": "kuma"}
+        case "forgetKumaProxies":
+            body = {"all": True}
         case "issueJoinToken":
             body = {"name": "invited", "address": "127.255.0.1", "validFor": "1h"}
         case "transferLeader":
