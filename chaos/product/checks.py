@@ -300,6 +300,13 @@ def is_predictable(session, flow, result):
     return not (restriction and restriction.method in ("dead-issuer", "login"))
 
 
+def is_visible_to_plan(session, flow, result):
+    """A plan runs no Envoy, so it cannot know that Envoy will reject a route (known-limits.md)."""
+    if flow.owner != PLATFORM and "rejected-regex" in session.state.versions[flow.owner].current.routes[flow.route].mistakes():
+        return False
+    return is_predictable(session, flow, result)
+
+
 def processes_have_stayed(session, excused):
     current = session.deployment.process_ids()
     for part, ids in session.process_ids.items():

@@ -73,7 +73,7 @@ def plan_and_apply(session):
         plan = session.torii("plan", "-f", "-", f"--owner={owner}", "--prune", documents=documents)
         if plan.returncode == 0 and session.write(owner, config):
             checks.changes_take_effect(session)
-            verdict.verify("failed-after-plan", lambda flow, result: checks.is_predictable(session, flow, result))
+            verdict.verify("failed-after-plan", lambda flow, result: checks.is_visible_to_plan(session, flow, result))
 
 
 @action("apply")
