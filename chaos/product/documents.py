@@ -125,7 +125,8 @@ class Documents:
                 documents.append(with_version(self.route(*arguments, version), version) if name == "home" else self.route(*arguments))
         for group in range(4 if config.has_many_hosts else 0):
             hostnames = [f"host-{group}-{number}.{team}.example.com" for number in range(15)]
-            documents.append(self.route(team, f"{team}-hosts-{group}", hostnames, "/", "prefix", service_name(team, "main", "first")))
+            # The prefix `/` would take protected paths away from the team's routes for a wildcard hostname.
+            documents.append(self.route(team, f"{team}-hosts-{group}", hostnames, "/many", "prefix", service_name(team, "main", "first")))
         return documents
 
     def route_hostname(self, team):
