@@ -107,7 +107,7 @@ def rotate(session, subject):
 
     def run(timeout):
         # All users share the administrator's context, which gets the new CA.
-        users = set(re.findall(r"\b(?:shop|blog|viewer|user-\d+)\b", session.torii("tokens", "list").stdout)) - session.revoked_users
+        users = set(re.findall(r"\b(?:mesh-system:admin|shop|blog|viewer|user-\d+)\b", session.torii("tokens", "list").stdout)) - session.revoked_users
         arguments = {"mesh-ca": ["default"], "ca": [f"--assume-trusted={user}" for user in users], "keys": []}[subject]
         return session.torii("global", subject, "--rotate", *arguments, timeout=timeout)
 
