@@ -3,7 +3,8 @@
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
@@ -53,7 +54,11 @@ pub(crate) async fn serve<S>(
         return;
     };
     let is_http2 = prefix.is_preface();
-    let mut stream = Prefixed { prefix, stream };
+    let mut stream = Prefixed {
+        prefix,
+        stream,
+        has_closed: Arc::clone(&peer.has_closed),
+    };
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(peer.clone());
@@ -164,10 +169,11 @@ impl Prefix {
     }
 }
 
-/// A stream that first replays the bytes that were already read.
+/// A stream that first replays the bytes that were already read, and records when it has ended.
 struct Prefixed<S> {
     prefix: Prefix,
     stream: S,
+    has_closed: Arc<AtomicBool>,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
@@ -183,7 +189,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
             prefix.replayed += count;
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let capacity = buffer.remaining();
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+        if capacity > 0 && buffer.remaining() == capacity {
+            self.has_closed.store(true, Ordering::Release);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -8,6 +8,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -31,6 +32,7 @@ pub struct PeerInfo {
     /// Values that handlers keep for as long as the connection.
     pub extensions: Arc<tokio::sync::Mutex<http::Extensions>>,
     pub(crate) permit: Arc<PreauthPermit>,
+    pub(crate) has_closed: Arc<AtomicBool>,
 }
 
 impl PeerInfo {
@@ -40,8 +42,15 @@ impl PeerInfo {
             remote,
             client_certs: None,
             extensions: Arc::default(),
+            has_closed: Arc::default(),
             permit: Arc::new(PreauthLimiter::new(2).try_acquire(remote.ip())?),
         })
+    }
+
+    /// Returns whether the client has closed the connection in order, which with TLS takes a
+    /// `close_notify`. Always false for a forwarded request.
+    pub fn has_closed(&self) -> bool {
+        self.has_closed.load(Ordering::Acquire)
     }
 
     /// Returns whether the client has authenticated.
@@ -180,6 +189,7 @@ pub async fn serve_tls(
             }
             let peer = PeerInfo {
                 extensions: Arc::default(),
+                has_closed: Arc::default(),
                 remote,
                 client_certs: certs.map(|certs| {
                     Arc::new(certs.iter().map(|cert| cert.clone().into_owned()).collect())
@@ -210,6 +220,7 @@ pub async fn serve_plain(
         Box::pin(async move {
             let peer = PeerInfo {
                 extensions: Arc::default(),
+                has_closed: Arc::default(),
                 remote,
                 client_certs: None,
                 permit,

@@ -20,6 +20,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::config::core::v3::node::UserAgentVersionType;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_render::DataplaneFeatures;
+use torii_runtime::PeerInfo;
 use torii_runtime::grpc_limits::StreamPermit;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
@@ -234,9 +235,10 @@ impl<A: Admission> AdsServer<A> {
             }
         };
         let permit = head.extensions.get::<StreamPermit>().cloned();
+        let peer = head.extensions.get::<PeerInfo>().cloned();
         let shared = Arc::clone(&self.shared);
         self.shared.streams.spawn(async move {
-            if let Err(status) = shared.serve::<W>(principal, permit.as_ref(), inbound, outbound.clone()).await {
+            if let Err(status) = shared.serve::<W>(principal, peer, permit.as_ref(), inbound, outbound.clone()).await {
                 tracing::info!(code = ?status.code(), reason = %untrusted_message(status.message()), "xDS stream closed");
                 // Do not wait, because the client may be gone or not reading.
                 let _ = outbound.try_send(Err(status));
@@ -258,13 +260,14 @@ impl<A: Admission> Shared<A> {
     async fn serve<W: XdsProtocol>(
         self: &Arc<Self>,
         principal: A::Principal,
+        peer: Option<PeerInfo>,
         permit: Option<&StreamPermit>,
         inbound: Streaming<W::Request>,
         outbound: ResponseSender,
     ) -> Result<(), Status> {
         // Boxed so that a long-lived stream does not keep this future's memory.
         let Some(stream) =
-            Box::pin(self.admit_stream::<W>(principal, permit, inbound, outbound)).await?
+            Box::pin(self.admit_stream::<W>(principal, peer, permit, inbound, outbound)).await?
         else {
             return Ok(());
         };
@@ -279,6 +282,7 @@ impl<A: Admission> Shared<A> {
     async fn admit_stream<W: XdsProtocol>(
         self: &Arc<Self>,
         principal: A::Principal,
+        peer: Option<PeerInfo>,
         permit: Option<&StreamPermit>,
         mut inbound: Streaming<W::Request>,
         outbound: ResponseSender,
@@ -317,6 +321,7 @@ impl<A: Admission> Shared<A> {
         reporter.set_agent_version(dp_features::agent_version(first.metadata.as_ref()));
         let driver = StreamDriver::<W> {
             inbound,
+            peer,
             client_closed,
             outbound,
             desired,

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::future::poll_fn;
-use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
@@ -20,6 +19,7 @@ use tonic::{Code, Status, Streaming};
 use torii_proto::codec::HasLayout;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_render::TypeUrl;
+use torii_runtime::PeerInfo;
 use torii_runtime::rejection_log::{untrusted, untrusted_message};
 
 use crate::frames::FramedMessage;
@@ -65,6 +65,7 @@ pub(crate) type ResponseSender = mpsc::Sender<Result<FramedMessage, Status>>;
 /// Runs the stream of an admitted proxy.
 pub(crate) struct StreamDriver<W: XdsProtocol> {
     pub(crate) inbound: Streaming<W::Request>,
+    pub(crate) peer: Option<PeerInfo>,
     /// Canceled when the client closes its side cleanly.
     pub(crate) client_closed: CancellationToken,
     pub(crate) outbound: ResponseSender,
@@ -249,7 +250,7 @@ impl<W: XdsProtocol> StreamDriver<W> {
         if last.is_none() {
             self.client_closed.cancel();
         }
-        classify_end(last)
+        classify_end(last, self.peer.as_ref())
     }
 
     /// Waits for the inbound half to end after the outbound half has closed, to find out why.
@@ -360,9 +361,9 @@ impl<W: XdsProtocol> StreamDriver<W> {
 }
 
 /// Classifies how the client's side ended.
-fn classify_end<T>(last: Option<Result<T, Status>>) -> StreamEnd {
+fn classify_end<T>(last: Option<Result<T, Status>>, peer: Option<&PeerInfo>) -> StreamEnd {
     match last {
-        Some(Err(status)) if !is_clean_close(&status) => StreamEnd::Broken(status),
+        Some(Err(status)) if !is_clean_close(&status, peer) => StreamEnd::Broken(status),
         _ => StreamEnd::ClientClosed,
     }
 }
@@ -372,17 +373,15 @@ fn classify_end<T>(last: Option<Result<T, Status>>) -> StreamEnd {
 /// On shutdown, Envoy sends a TLS `close_notify` without resetting the stream (observed with 1.40).
 /// A killed or partitioned Envoy does not. If Envoy exits or hangs, `torii dp run` resets the
 /// stream with an error.
-fn is_clean_close(status: &Status) -> bool {
+fn is_clean_close(status: &Status, peer: Option<&PeerInfo>) -> bool {
     let Some(error) = h2_error(status) else {
         return status.code() == Code::Cancelled;
     };
-    // h2 reports `BrokenPipe` for streams that were open when the connection closed cleanly. The
-    // same kind from the OS means that a write to a dead peer failed.
-    let closed = |io: &io::Error| {
-        io.kind() == io::ErrorKind::BrokenPipe && !io.to_string().contains("os error")
-    };
-    let cancelled = || reset_reason(status).is_some_and(|reason| reason != Reason::INTERNAL_ERROR);
-    error.get_io().map_or_else(cancelled, closed)
+    if error.is_io() {
+        // h2 gives open streams the same error after a clean close and after a failed write.
+        return peer.is_some_and(PeerInfo::has_closed);
+    }
+    reset_reason(status).is_some_and(|reason| reason != Reason::INTERNAL_ERROR)
 }
 
 /// Returns the reason if the client reset the stream.

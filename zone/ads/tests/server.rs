@@ -6,16 +6,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
+use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::codegen::http::request::Parts;
-use tonic::transport::{Channel, Server};
+use tonic::service::Routes;
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
-use torii_ads::{Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatusTable, ProxyStream};
+use torii_ads::{
+    Admission, AdsServer, DesiredConfig, DisconnectReason, FirstRequest, ProxyStatusTable,
+    ProxyStream,
+};
 use torii_core::Revision;
 use torii_ir::ProxyId;
 use torii_proto::envoy::config::cluster::v3::Cluster;
@@ -23,6 +28,8 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
+use torii_runtime::{PeerInfo, ServeOptions, serve_plain};
+use torii_testing::eventually;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -48,6 +55,11 @@ impl Admission for FakeAdmission {
         if tokens != ["good"] {
             return Err(Status::unauthenticated("invalid token"));
         }
+        let peer = head
+            .extensions
+            .get::<PeerInfo>()
+            .expect("request has a peer");
+        peer.mark_authenticated();
         Ok(())
     }
 
@@ -72,6 +84,7 @@ fn key() -> ProxyId {
 /// A running server and its handles.
 struct Fixture {
     server: AdsServer<Arc<FakeAdmission>>,
+    admission: Arc<FakeAdmission>,
     status_table: ProxyStatusTable,
     closed: mpsc::Receiver<()>,
     shutdown: CancellationToken,
@@ -113,20 +126,62 @@ impl Fixture {
         let status_table = ProxyStatusTable::new();
         let shutdown = CancellationToken::new();
         let server = AdsServer::new(
-            admission,
+            Arc::clone(&admission),
             status_table.clone(),
             "zone-east",
             shutdown.clone(),
         );
-        let router = Server::builder().add_service(server.clone().into_service());
-        tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
+        let router = Routes::new(server.clone().into_service()).into_axum_router();
+        let options = ServeOptions::new("test");
+        tokio::spawn(serve_plain(
+            listener,
+            router,
+            CancellationToken::new(),
+            options,
+        ));
         Self {
             server,
+            admission,
             status_table,
             closed,
             shutdown,
             addr,
         }
+    }
+
+    /// Connects a proxy through a relay, and returns the relay's socket to the server.
+    async fn connected_socket(&mut self) -> TcpStream {
+        let mut socket = TcpStream::connect(self.addr)
+            .await
+            .expect("failed to connect");
+        let listener = TcpListener::bind("127.0.0.61:0")
+            .await
+            .expect("failed to bind");
+        self.addr = listener.local_addr().expect("listener has an address");
+        let relay = async {
+            let (mut client, _) = listener.accept().await?;
+            copy_bidirectional(&mut client, &mut socket).await
+        };
+        let connect = async {
+            let stream = self.stream(&["good"]).await;
+            stream.request_clusters("default.gw").await;
+            eventually("the proxy is admitted", async || {
+                self.status_table.get(&key()).is_some()
+            })
+            .await;
+        };
+        tokio::select! {
+            result = relay => panic!("the relay has ended: {result:?}"),
+            () = connect => socket,
+        }
+    }
+
+    /// Waits until the proxy's stream has ended, and returns why.
+    async fn disconnect_reason(&mut self) -> Option<DisconnectReason> {
+        timeout(TIMEOUT, self.closed.recv())
+            .await
+            .expect("timed out waiting for the stream to end");
+        self.status_table.get(&key())?.disconnect_reason
     }
 
     async fn stream(&self, tokens: &[&str]) -> Stream {
@@ -236,6 +291,37 @@ async fn admitted_proxy_is_served_and_reported() {
             .expect("proxy has a status")
             .connected
     );
+}
+
+#[tokio::test]
+async fn proxy_that_closes_its_connection_has_stopped() {
+    let mut fixture = Fixture::start().await;
+    let mut socket = fixture.connected_socket().await;
+    socket.shutdown().await.expect("failed to close");
+    assert_eq!(
+        fixture.disconnect_reason().await,
+        Some(DisconnectReason::Stopped)
+    );
+}
+
+#[tokio::test]
+async fn proxy_is_lost_whether_read_or_write_finds_reset() {
+    for has_response in [false, true] {
+        let mut fixture = Fixture::start().await;
+        let config = fixture.admission.desired.send_replace(None);
+        let socket = fixture.connected_socket().await;
+        socket.set_zero_linger().expect("failed to set SO_LINGER");
+        drop(socket);
+        if has_response {
+            // The runtime has one thread, so the server writes before it learns of the reset.
+            fixture.admission.desired.send_replace(config);
+        }
+        let reason = fixture.disconnect_reason().await;
+        assert!(
+            matches!(reason, Some(DisconnectReason::Lost(_))),
+            "{reason:?}, with a response: {has_response}"
+        );
+    }
 }
 
 #[tokio::test]
