@@ -125,8 +125,8 @@ class Documents:
                 documents.append(with_version(self.route(*arguments, version), version) if name == "home" else self.route(*arguments))
         for group in range(4 if config.has_many_hosts else 0):
             hostnames = [f"host-{group}-{number}.{team}.example.com" for number in range(15)]
-            # The prefix `/` would take protected paths away from the team's routes for a wildcard hostname.
-            documents.append(self.route(team, f"{team}-hosts-{group}", hostnames, "/many", "prefix", service_name(team, "main", "first")))
+            # A healthy hostname serves `/`. A prefix would take protected paths away from the routes for a wildcard hostname.
+            documents.append(self.route(team, f"{team}-hosts-{group}", hostnames, "/", "exact", service_name(team, "main", "first")))
         return documents
 
     def route_hostname(self, team):
@@ -171,13 +171,13 @@ class Documents:
         headers = [] if version is None else [{"set": [{"name": "x-version", "value": str(version)}]}]
         if self.api == "MeshGatewayRoute":
             rule = {
-                "matches": [{"path": {"match": "PREFIX" if match == "prefix" else "REGEX", "value": value}}],
+                "matches": [{"path": {"match": {"prefix": "PREFIX", "exact": "EXACT"}.get(match, "REGEX"), "value": value}}],
                 "filters": [{"responseHeader": header} for header in headers],
                 "backends": [{"destination": {"kuma.io/service": tag}}],
             }
             selectors = [{"match": {**self.proxy_tags, "traffic": "web"}}]
             return kuma(self.api, name, selectors=selectors, conf={"http": {"hostnames": hostnames, "rules": [rule]}})
-        matches = [{"path": {"type": "PathPrefix" if match == "prefix" else "RegularExpression", "value": value}}]
+        matches = [{"path": {"type": {"prefix": "PathPrefix", "exact": "Exact"}.get(match, "RegularExpression"), "value": value}}]
         filters = [{"type": "ResponseHeaderModifier", "responseHeaderModifier": header} for header in headers]
         if self.api == "MeshHTTPRoute":
             rule = {"matches": matches, "default": {"filters": filters, "backendRefs": [{"kind": "MeshService", "name": tag}]}}
