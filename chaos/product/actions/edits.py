@@ -26,7 +26,8 @@ def set_match(session, team, route, match):
     # In Kuma's routes, every prefix comes before a regular expression.
     is_shadowed = match == "regex" and session.documents.is_kuma
     # The repair would widen an exempt route, which needs a confirmation.
-    require(not is_shadowed or not any(platform.exempt_route.startswith(f"{team}-{route}-") for platform in configs_of(session, PLATFORM)))
+    was_rejected = any(config.routes[route].match == "rejected-regex" for config in configs_of(session, team))
+    require(not (is_shadowed or was_rejected) or not any(platform.exempt_route.startswith(f"{team}-{route}-") for platform in configs_of(session, PLATFORM)))
     session.edit(team).routes[route].match = "shadowed-regex" if is_shadowed else match
 
 

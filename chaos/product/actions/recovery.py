@@ -1,6 +1,7 @@
 """The steps that judge."""
 
 import contextlib
+import dataclasses
 import time
 
 from chaos.product import checks
@@ -8,7 +9,7 @@ from chaos.product.actions import action
 from chaos.product.actions.faults import end
 from chaos.product.actions.writes import FINISHED, finish_rollout
 from chaos.product.deployment import output_of
-from chaos.product.model import TEAMS
+from chaos.product.model import PLATFORM, TEAMS
 from chaos.product.oracle import Flow
 from chaos.product.session import NotApplicable, Stop
 
@@ -71,9 +72,16 @@ def take_back_changes(session):
         if (result := session.torii("zone", "undrain", zone)).returncode not in (0, 3):
             return result.stderr
     # The last of these writes shows when a proxy has all changes.
-    for owner, versions in state.versions.items():
-        if owner == TEAMS[-1] or versions.pending or versions.current.mistakes():
-            if not session.write(owner, session.sound[owner] if versions.current.mistakes() else versions.current):
+    for owner in (PLATFORM, *TEAMS):
+        versions = state.versions[owner]
+        config = session.sound[owner] if versions.current.mistakes() else versions.current
+        # A repair can give an exempt route more requests, which would need a confirmation.
+        if owner == PLATFORM and config.exempt_route:
+            team = state.versions[config.exempt_route.split("-")[0]]
+            if team.pending or team.current.mistakes():
+                config = dataclasses.replace(config, exempt_route="")
+        if owner == TEAMS[-1] or versions.pending or config != versions.current:
+            if not session.write(owner, config):
                 return f"the write of {owner} fails"
             versions.pending.clear()
     return None
