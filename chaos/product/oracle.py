@@ -262,4 +262,9 @@ def must_fail_over(state, flow, service, platforms):
     gateways = {proxy for proxy in state.versions[PLATFORM].served if zone_of(proxy) == target}
     if target in state.drains or state.impaired & {*gateways, "between-zones"} or not has_certificates(state):
         return False
+    if not state.gets_changes(flow.proxy):
+        # The failover port offers only the Services of its own zone's routes, which may be newer than those of this proxy.
+        routes = [config.routes[flow.route] for proxy in gateways for config in state.versions[flow.owner].possible(proxy)]
+        if any(route.is_removed or service_name(flow.owner, flow.route, route.service) != service for route in routes):
+            return False
     return not state.impaired or flow in state.failing_over

@@ -102,6 +102,18 @@ def test_oracle_judges_clients_of_restriction(method, trusts_cdn, served, refuse
     assert {client: result.status for client, result in expected.items() if result} == dict.fromkeys(served, 200) | dict.fromkeys(refused)
 
 
+@pytest.mark.parametrize("moved_route, must_fail_over", [("checkout", True), ("admin", False)])
+def test_zone_without_changes_fails_over_while_other_zone_uses_service(moved_route, must_fail_over):
+    proxies, flow = ["east-gateway", "west-gateway"], oracle.Flow("user", "shop", "admin", "east-gateway")
+    versions = {"shop": oracle.Versions(Team(), proxies), PLATFORM: oracle.Versions(Platform(global_traffic="failover"), proxies)}
+    newer = Team()
+    newer.routes[moved_route].service = "second"
+    versions["shop"].allow(versions["shop"].add(newer))
+    state = oracle.State("HTTPRoute", frozenset(), versions, impaired={"east-link"}, failing_over={flow})
+    state.endpoints["shop-admin-first", "east"] = "absent"
+    assert (oracle.expectation(state, flow) is not None) == must_fail_over
+
+
 @pytest.mark.parametrize("document", [None, {"steps": "apply"}, {"steps": [""]}, {"steps": [], "option": []}, {"steps": ["rename shop admin alon"]}])
 def test_malformed_history_is_rejected(document):
     with pytest.raises(ValueError):
