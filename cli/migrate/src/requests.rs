@@ -23,7 +23,7 @@ const MAX_EXAMPLE_BYTES: usize = 1024;
 /// A request without a body, to be sent to both gateways.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct SafeRequest {
-    /// One of [`SAFE_METHODS`].
+    /// `GET`, `HEAD` or `OPTIONS`.
     pub method: &'static str,
     /// Empty if any host will do.
     pub host: String,
