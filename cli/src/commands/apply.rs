@@ -33,8 +33,8 @@ Examples:
   torii apply -f login.yaml --rollout=careful --expect refused
   kustomize build . | torii apply -f -
 
-All documents are applied atomically and stay stored even if --wait fails. --wait skips zones that have been
-disconnected for over a minute and Kuma zones, which do not report propagation. A warning names them.
+All documents are applied atomically and stay stored even if --wait fails. --wait skips Kuma zones, and those that
+have been disconnected for over a minute and have no gateway that the change targets. A warning names them.
 
 With --rollout, the change is stored only after its last stage. --wait without a value waits until the rollout ends or
 stays paused. The exit code is 3 if the change was rolled back, now or before, and 5 if the rollout is paused or still runs.";
