@@ -100,7 +100,13 @@ def test_case_11_client_that_gets_404_is_not_blamed(site, traffic):
 
 
 @pytest.mark.parametrize("api", ["MeshHTTPRoute"])
-def test_case_12_idle_zones_are_skipped_but_one_must_verify(site):
+def test_case_12_idle_zones_are_skipped_but_one_must_verify(deployment, site):
+    def recent_requests():
+        return sum(sum(row["recent"].values()) for row in deployment.get("/torii/traffic")["rows"])
+
+    # The fixture has just sent requests. If they were reported during the baseline, the zones would not be idle.
+    wait(recent_requests)
+    wait(lambda: recent_requests() == 0)
     rollout = site.roll_out([site.app("green")], stage("east"), stage("west"))
     zones = rollout.wait_for("Paused", stage=1)["zones"]
     assert {zone["state"] for zone in zones.values()} == {"Skipped"}, zones
