@@ -7,7 +7,8 @@ from chaos.rollout.replicas import Replicas, RolloutDeployment
 
 @pytest.fixture(scope="session")
 def deployment():
-    deployment = RolloutDeployment()
+    # A test suspends an agent for longer than the default, after which routes no longer wait for their clusters.
+    deployment = RolloutDeployment(TORII_ZONE_WARMING_TIMEOUT="1m")
     yield deployment
     deployment.stop()
 
