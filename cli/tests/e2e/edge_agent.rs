@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use torii_api_types::status::ProblemCode;
 use torii_local::{LocalDeployment, ProbeResponse, gateway_dataplane, wait_until};
-use torii_testing::serve_http;
+use torii_testing::{proc_stats, serve_http};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -132,9 +133,19 @@ async fn replicas_share_limit_and_check_passwords_without_zone() {
     assert!(remaining < LIMIT / 2, "refused with {remaining} left");
     assert_eq!(second.wait_for_refusal("blue", true).await.status, 401);
 
-    let pid = gateway.id().await.unwrap().to_string();
-    let reload = ["dp", "reload", "--pid", &pid];
+    let agent = gateway.id().await.unwrap();
+    let old_envoy = format!("/proc/{}", proc_stats::child_id(agent).unwrap());
+    let reload = ["dp", "reload", "--pid", &agent.to_string()];
     deployment.torii(&reload, "").await.unwrap();
+    // Until it exits, the old Envoy could answer in place of the new one, or reset a connection.
+    wait_until("the old Envoy exits", DEADLINE, || async {
+        if Path::new(&old_envoy).exists() {
+            return Err(format!("{old_envoy} exists"));
+        }
+        Ok(())
+    })
+    .await
+    .unwrap();
     assert_eq!(first.wait_for_refusal("red", true).await.status, 429);
 
     zone.freeze(true).await;
