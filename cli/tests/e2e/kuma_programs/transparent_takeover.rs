@@ -98,7 +98,10 @@ async fn take_over(site: &mut KumaSite) {
     // Torii has created this mesh, and Kuma ignores its Timeout and Retry for lack of a TrafficRoute.
     site.fails(check, 1, "timeout changes from 0s to 15s").await;
     let accept = "grep -E 'route.action.(timeout|idleTimeout|retryPolicy) ' failure.txt | grep -o -e '--accept [0-9a-f]*' | sort -u";
-    site.runner.run(&format!("{check} $({accept})")).await;
+    // Kuma updates the MeshService's status some seconds after the sidecar starts. With PostgreSQL, it
+    // then sends the service without its labels for a second, and the check takes it for a user's.
+    site.until(&format!("{check} > failure.txt; {check} $({accept})"))
+        .await;
     site.runner
         .run("torii generate zone-token --zone east > east.token")
         .await;
