@@ -197,10 +197,15 @@ impl Server {
         }
     }
 
-    /// Pauses (SIGSTOP) or resumes (SIGCONT) the process and its children.
+    /// Pauses (SIGSTOP) or resumes (SIGCONT) the process and its children. A pause waits until
+    /// every thread of the process has stopped, but does not wait for its children.
     pub async fn freeze(&self, frozen: bool) {
         if let Some(child) = self.child.lock().await.as_ref() {
             child.set_frozen(frozen);
+            // Linux gives SIGSTOP to one thread. The others keep working until that one has run.
+            while frozen && child.id().is_some_and(has_active_thread) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
         }
     }
 
@@ -259,6 +264,23 @@ fn read_log_tail(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
+}
+
+/// Returns whether a process has a thread that is running, sleeping or waiting for I/O.
+fn has_active_thread(pid: u32) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
+        return false;
+    };
+    for thread in threads.flatten() {
+        let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        // The state follows the command name, which can contain any character.
+        if let Some((_, fields)) = stat.rsplit_once(") ")
+            && fields.starts_with(['R', 'S', 'D'])
+        {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -324,6 +346,20 @@ mod tests {
             error.contains("port taken") && error.contains('4'),
             "{error}"
         );
+    }
+
+    #[tokio::test]
+    async fn freeze_returns_once_process_has_stopped() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = server(dir.path(), "exec sleep 600");
+        server.start().await.unwrap();
+        let id = server.id().await.unwrap();
+        for _ in 0..50 {
+            server.freeze(true).await;
+            let stat = fs::read_to_string(format!("/proc/{id}/stat")).unwrap();
+            assert!(stat.contains(") T "), "{stat}");
+            server.freeze(false).await;
+        }
     }
 
     #[tokio::test]
