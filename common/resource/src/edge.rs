@@ -9,6 +9,7 @@ mod authorization;
 mod claim_path;
 mod client_traffic;
 pub mod credentials;
+mod fields;
 mod global_traffic;
 mod key_set;
 mod limits;
@@ -42,6 +43,7 @@ pub use client_traffic::{
     ClientHeaders, ClientTls, ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3,
     TlsVersion, Underscores,
 };
+pub use fields::{FieldRole, PolicyFields, SetField, is_restriction};
 pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
     matches_required_path,
@@ -65,12 +67,12 @@ pub use target::{
 
 use target::TargetScope;
 
-/// Declares each kind that has targets: its names, what it can target, whether it restricts
-/// requests, and whether the role `route-editor` writes it.
+/// Declares each kind that has targets: its names, what it can target, and whether the role
+/// `route-editor` writes it.
 ///
-/// Its type needs the field `target_refs` and a method `check`.
+/// Its type needs the field `target_refs` and a method `check`. `fields.rs` declares its other fields.
 macro_rules! policies {
-    ($($variant:ident($kind:ident), $plural:literal, $scope:ident, restricts: $restricts:literal, route_editor: $route_editor:literal;)*) => {
+    ($($variant:ident($kind:ident), $plural:literal, $scope:ident, route_editor: $route_editor:literal;)*) => {
         // `torii-core` needs the names without the types. Its one other kind is ACMECertificate.
         const _: () = assert!(
             [$($plural),*].len() + 1 == crate::gateway_api::EDGE_KINDS.len(),
@@ -103,12 +105,6 @@ macro_rules! policies {
         /// Returns the name of a kind that has targets, or `None` for any other.
         pub fn policy_kind(kind: &str) -> Option<&'static str> {
             [$(stringify!($kind)),*].into_iter().find(|name| *name == kind)
-        }
-
-        /// Returns whether a kind restricts requests. Its routes then answer 500 while it cannot be
-        /// enforced.
-        pub fn is_restriction(kind: &str) -> bool {
-            [$((stringify!($kind), $restricts)),*].contains(&(kind, true))
         }
 
         /// Returns the edge policies that the shipped role `route-editor` writes.
@@ -150,15 +146,15 @@ macro_rules! policies {
 }
 
 policies! {
-    Authentication(AuthenticationPolicy), "authenticationpolicies", Http, restricts: true, route_editor: true;
-    Authorization(AuthorizationPolicy), "authorizationpolicies", All, restricts: true, route_editor: true;
-    BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, restricts: true, route_editor: true;
-    ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, restricts: true, route_editor: false;
-    Compression(CompressionPolicy), "compressionpolicies", Http, restricts: false, route_editor: true;
-    Cors(CORSPolicy), "corspolicies", Http, restricts: false, route_editor: true;
-    ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, restricts: false, route_editor: true;
-    GlobalTraffic(GlobalTrafficPolicy), "globaltrafficpolicies", GlobalTraffic, restricts: false, route_editor: true;
-    RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, restricts: true, route_editor: true;
-    RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, restricts: true, route_editor: true;
-    SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, restricts: false, route_editor: true;
+    Authentication(AuthenticationPolicy), "authenticationpolicies", Http, route_editor: true;
+    Authorization(AuthorizationPolicy), "authorizationpolicies", All, route_editor: true;
+    BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, route_editor: true;
+    ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, route_editor: false;
+    Compression(CompressionPolicy), "compressionpolicies", Http, route_editor: true;
+    Cors(CORSPolicy), "corspolicies", Http, route_editor: true;
+    ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, route_editor: true;
+    GlobalTraffic(GlobalTrafficPolicy), "globaltrafficpolicies", GlobalTraffic, route_editor: true;
+    RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, route_editor: true;
+    RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, route_editor: true;
+    SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, route_editor: true;
 }

@@ -112,7 +112,7 @@ impl Evidence {
     }
 
     /// Returns whether the Kuma zones of its mesh may receive a resource. The global control plane
-    /// withholds the targets of a restriction, and reports that as a problem of the policy.
+    /// withholds the targets of a restriction, and reports that as an error of the policy.
     pub(crate) fn is_sent_to_kuma(&self, scope: &ResourceScope) -> bool {
         let mut indexes = self.by_resource.get(&*scope.key).into_iter().flatten();
         scope.is_for_kuma
@@ -120,9 +120,7 @@ impl Evidence {
                 let problem = &self.problems[*index];
                 problem.code == ProblemCode::PolicyNotApplied
                     && problem.zone.is_empty()
-                    && problem.resource.as_ref().is_some_and(|policy| {
-                        torii_resource::edge::is_restriction(policy.kind.as_str())
-                    })
+                    && problem.is_error()
             })
     }
 

@@ -37,6 +37,8 @@ use torii_store::View;
 
 use graph::{Ancestor, Graph, Link, Node};
 
+pub(super) use edge::restricts;
+
 /// The zones of one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GatewayZones {
@@ -144,9 +146,12 @@ impl GatewayPlacement {
             for link in old_links.symmetric_difference(&new_links) {
                 if self.graph.count(link, new_links.contains(link)) {
                     moved.push(link.0.clone());
-                    if let Node::Target(target) = &link.1 {
-                        targets.insert(target.clone());
-                    }
+                }
+            }
+            // A policy can start or cease to restrict a target that it keeps.
+            for (_, source) in old_links.union(&new_links) {
+                if let Node::Target(target) = source {
+                    targets.insert(target.clone());
                 }
             }
         }

@@ -117,10 +117,18 @@ fn kuma_zone_does_not_confirm_target_of_restriction() {
     let [route, ..] = routes();
     let reports = Reports::new([kuma_west()]);
     let change = reports.write(&[(&route, WriteKind::Changed)]);
-    for (kind, is_sent) in [("AuthenticationPolicy", false), ("CORSPolicy", true)] {
-        let key = ResourceKey::new(kind, "", "shop.team");
-        let mut problem =
-            ReportedProblem::warning(ProblemCode::PolicyNotApplied, "Kuma").about(&key);
+
+    for (problem, is_sent) in [
+        (
+            ReportedProblem::error(ProblemCode::PolicyNotApplied, "Kuma"),
+            false,
+        ),
+        (
+            ReportedProblem::warning(ProblemCode::PolicyNotApplied, "Kuma"),
+            true,
+        ),
+    ] {
+        let mut problem = problem.about(&ResourceKey::new("ClientTrafficPolicy", "", "shop.team"));
         problem.related.push(route.key.clone());
         let mut status = reports.status();
         status.problems.push(problem);

@@ -3,12 +3,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use torii_resource::edge::{ACMECertificate, RetainedMatches};
+use torii_resource::edge::{ACMECertificate, FieldRole, PolicyFields, RetainedMatches};
 use torii_resource::gateway_api::{EDGE_KINDS, MESH_GROUP, NamespacedName, SourceMeta};
 use torii_resource::{JsonKind as _, Resource, ResourceKey, edge};
 
 use super::graph::{Ancestor, Link, Node};
 use super::{GatewayPlacement, GatewayZones, secret_key};
+
+/// Returns whether a zone that cannot enforce a policy must not get its targets.
+pub(crate) fn restricts(policy: &Resource) -> bool {
+    PolicyFields::of(policy).role() == FieldRole::Restriction
+}
 
 /// An invalid policy is placed too, because its routes must then fail closed.
 pub(super) fn policy_links(policy: &Resource) -> BTreeSet<Link> {
@@ -91,7 +96,7 @@ impl GatewayPlacement {
     /// policies may receive.
     pub(super) fn is_protected(&self, key: &ResourceKey) -> bool {
         let is_restriction = |node: &Node| match node {
-            Node::Object(policy) => edge::is_restriction(policy.kind.as_str()),
+            Node::Object(key) => self.view.get(key).is_some_and(|policy| restricts(policy)),
             _ => false,
         };
         !key.mesh.is_empty()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use torii_api_types::gateway_api::{ApiObjectId, is_in_mesh, object_problems, reason};
 use torii_api_types::status::{ProblemCode, ReportedProblem};
+use torii_resource::Resource;
 use torii_resource::edge::{self, EdgeTarget};
 use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::{
@@ -11,6 +12,7 @@ use torii_resource::gateway_api::status::{
 };
 
 use super::{Object, Summary, ZoneLink};
+use crate::gateway_api::placement::restricts;
 use crate::gateway_api::sum::{self, Freshness, ZoneAnswer};
 
 impl Summary {
@@ -115,7 +117,7 @@ impl Summary {
             };
             for (name, zone) in &self.zones {
                 if placed.contains(name) && matches!(zone.link, ZoneLink::Unsupported(_)) {
-                    problems.push(unenforced(id, &target, name));
+                    problems.push(unenforced(id, &object.resource, &target, name));
                 }
             }
         }
@@ -162,18 +164,28 @@ fn unusable_target(target: &EdgeTarget, namespace: &str) -> ParentStatus {
     }
 }
 
-/// Returns the warning for a Kuma zone that is in the mesh of a target.
-fn unenforced(id: &ApiObjectId, target: &EdgeTarget, zone: &str) -> ReportedProblem {
+/// Returns the problem of a Kuma zone that is in the mesh of a target. It is an error if the zone does not
+/// get the target.
+fn unenforced(
+    id: &ApiObjectId,
+    policy: &Resource,
+    target: &EdgeTarget,
+    zone: &str,
+) -> ReportedProblem {
     let key = &target.key;
-    let effect = if edge::is_restriction(&id.kind) {
-        format!("does not receive {key}. Migrate the zone to Torii, or remove it from the mesh")
+    let cause = format!("zone {zone} cannot enforce edge policies, and therefore");
+    let problem = if restricts(policy) {
+        let reason = format!(
+            "{cause} does not receive {key}. Migrate the zone to Torii, or remove it from the mesh"
+        );
+        ReportedProblem::error(ProblemCode::PolicyNotApplied, reason)
     } else {
-        format!("serves {key} without it")
+        let reason = format!("{cause} serves {key} without it");
+        ReportedProblem::warning(ProblemCode::PolicyNotApplied, reason)
     };
-    let reason = format!("zone {zone} cannot enforce edge policies, and therefore {effect}");
     ReportedProblem {
         field: target.field(),
         related: vec![key.clone()],
-        ..ReportedProblem::warning(ProblemCode::PolicyNotApplied, reason).about(&id.key())
+        ..problem.about(&id.key())
     }
 }

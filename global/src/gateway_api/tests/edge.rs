@@ -212,25 +212,37 @@ async fn status_names_the_kuma_zone_that_does_not_get_a_restricted_gateway() {
         ..Proposal::default()
     };
     global.summed.store.propose(proposal).await.unwrap();
-    for (kind, name) in [
-        ("AuthorizationPolicy", "edge"),
-        ("CompressionPolicy", "open"),
+    let certificates = json!({"caRef": {"name": "ca"}});
+    let balancer = json!({"trustedSources": ["10.0.0.0/8"]});
+    for (name, field, value) in [
+        ("edge", "clientCertificate", certificates),
+        ("open", "clientAddress", balancer),
     ] {
-        let spec = json!({ "targetRefs": target("MeshGateway", name) });
+        let spec = json!({ "targetRefs": target("MeshGateway", name), field: value });
         global
-            .create(kind, &format!("{name}.shop"), None, spec)
+            .create("ClientTrafficPolicy", &format!("{name}.shop"), None, spec)
             .await;
     }
     assert_eq!(global.placed("east"), ["edge.shop", "open.shop"]);
     let store = &global.summed.store;
+    let placement = GatewayPlacement::new(&store.view());
+    let withheld: Vec<_> = placement.protected().iter().map(|key| &key.name).collect();
+    assert_eq!(withheld, ["edge"]);
     global.connect("old", "kuma").await;
     let problems = global.summed.report().problems;
-    let expected = "zone old cannot enforce edge policies, and therefore does not receive MeshGateway default/edge";
-    assert!(
-        problems
+    for (effect, is_error) in [
+        ("does not receive MeshGateway default/edge", true),
+        ("serves MeshGateway default/open without it", false),
+    ] {
+        let expected = format!("zone old cannot enforce edge policies, and therefore {effect}");
+        let found = problems
             .iter()
-            .any(|problem| problem.reason.starts_with(expected)),
-        "{problems:?}"
-    );
+            .find(|problem| problem.reason.starts_with(&expected));
+        assert_eq!(
+            found.map(|problem| problem.is_error()),
+            Some(is_error),
+            "{problems:?}"
+        );
+    }
     store.shutdown().await;
 }
