@@ -1,7 +1,7 @@
 //! Finds the ports of a host's parts, and checks that they are free before a process is started.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use clap::{Args, Command};
 use torii_global::config::{self as global, GlobalFlags};
@@ -20,13 +20,49 @@ const ZONE_DIAGNOSTICS_PORT: u16 = 5690;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ports {
     pub(super) global_api: u16,
-    pub(super) global_diagnostics: u16,
+    pub(super) global_diagnostics: DiagnosticsPort,
     pub(super) kds: u16,
     /// Whether the global node serves the console on loopback without TLS.
     pub(super) has_http: bool,
     pub(super) zone_api: u16,
-    pub(super) zone_diagnostics: u16,
+    pub(super) zone_diagnostics: DiagnosticsPort,
     pub(super) dataplane: u16,
+}
+
+/// Where a control plane serves `/ready` and `/metrics`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DiagnosticsPort {
+    /// `None` is loopback.
+    address: Option<IpAddr>,
+    pub(super) number: u16,
+}
+
+impl DiagnosticsPort {
+    /// Returns the address on which the control plane of the host with this address listens.
+    fn listen_address(self, host: IpAddr) -> IpAddr {
+        self.address.unwrap_or_else(|| loopback(host))
+    }
+
+    /// Returns where that host reaches it.
+    pub(super) fn destination(self, host: IpAddr) -> SocketAddr {
+        let address = match self.listen_address(host) {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+            address => address,
+        };
+        SocketAddr::new(address, self.number)
+    }
+
+    /// Checks that the port is free. `part` is `GLOBAL` or `ZONE`.
+    fn check(self, host: IpAddr, part: &str) -> Result<(), Failure> {
+        let chosen_by = match self.address {
+            Some(_) => format!("TORII_{part}_DIAGNOSTICS_ADDRESS"),
+            None => "--address".to_owned(),
+        };
+        let fix = format!("set TORII_{part}_DIAGNOSTICS_PORT");
+        let address = self.listen_address(host);
+        check(address, self.number, "the control plane", &chosen_by, &fix)
+    }
 }
 
 impl Ports {
@@ -42,19 +78,25 @@ impl Ports {
         let port = |variable: Option<u16>, file, default| variable.or(file).unwrap_or(default);
         Ok(Self {
             global_api: port(node.api_port, node_file.api_port, global::API_PORT),
-            global_diagnostics: port(
-                node.diagnostics_port,
-                node_file.diagnostics_port,
-                global::DIAGNOSTICS_PORT,
-            ),
+            global_diagnostics: DiagnosticsPort {
+                address: node.diagnostics_address.or(node_file.diagnostics_address),
+                number: port(
+                    node.diagnostics_port,
+                    node_file.diagnostics_port,
+                    global::DIAGNOSTICS_PORT,
+                ),
+            },
             kds: port(node.kds_port, node_file.kds_port, global::KDS_PORT),
             has_http: node.http.or(node_file.http).unwrap_or(true),
             zone_api: port(zone.api_port, zone_file.api_port, ZONE_API_PORT),
-            zone_diagnostics: port(
-                zone.diagnostics_port,
-                zone_file.diagnostics_port,
-                ZONE_DIAGNOSTICS_PORT,
-            ),
+            zone_diagnostics: DiagnosticsPort {
+                address: zone.diagnostics_address.or(zone_file.diagnostics_address),
+                number: port(
+                    zone.diagnostics_port,
+                    zone_file.diagnostics_port,
+                    ZONE_DIAGNOSTICS_PORT,
+                ),
+            },
             dataplane: port(
                 zone.dataplane_port,
                 zone_file.dataplane_port,
@@ -71,11 +113,6 @@ impl Ports {
             needed.extend([
                 (host.address, self.global_api, "set TORII_GLOBAL_API_PORT"),
                 (host.address, self.kds, "set TORII_GLOBAL_KDS_PORT"),
-                (
-                    local,
-                    self.global_diagnostics,
-                    "set TORII_GLOBAL_DIAGNOSTICS_PORT",
-                ),
             ]);
             if self.has_http {
                 needed.push((local, global::HTTP_PORT, "set TORII_GLOBAL_HTTP=false"));
@@ -89,15 +126,16 @@ impl Ports {
                     "set TORII_ZONE_DATAPLANE_PORT",
                 ),
                 (host.address, self.zone_api, "set TORII_ZONE_API_PORT"),
-                (
-                    local,
-                    self.zone_diagnostics,
-                    "set TORII_ZONE_DIAGNOSTICS_PORT",
-                ),
             ]);
         }
         for (address, port, fix) in needed {
             check(address, port, "the control plane", "--address", fix)?;
+        }
+        if matches!(host.role, Role::First(_)) {
+            self.global_diagnostics.check(host.address, "GLOBAL")?;
+        }
+        if host.role.zone().is_some() {
+            self.zone_diagnostics.check(host.address, "ZONE")?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use torii_telemetry::log::{FILTER_ENV_VAR, FORMAT_ENV_VAR};
 use super::admin::LocalAdmin;
 use super::gateways::GatewayProxy;
 use super::host::{CA_FILE, DataDir, Host, Role, TOKEN_FILE};
-use super::ports::Ports;
+use super::ports::{DiagnosticsPort, Ports};
 use crate::commands::demo::current_binary;
 use crate::commands::join_token::JoinRole;
 use crate::error::Failure;
@@ -101,7 +101,7 @@ impl Processes {
             format!("--name={}", host.role.zone()?),
             format!("--address={}", self.address),
             format!("--api-port={}", self.ports.zone_api),
-            format!("--diagnostics-port={}", self.ports.zone_diagnostics),
+            format!("--diagnostics-port={}", self.ports.zone_diagnostics.number),
             format!("--global-address={globals}"),
             "--discover-global-nodes".to_owned(),
             // The first zone starts together with the global node, which then issues its token.
@@ -216,10 +216,10 @@ impl Processes {
         &self,
         part: &str,
         ca_file: &str,
-        ready_port: u16,
+        diagnostics: DiagnosticsPort,
     ) -> Result<LocalAdmin, Failure> {
         let file = self.dir.file(part).join("context.yaml");
-        let ready = SocketAddr::new(loopback(self.address), ready_port);
+        let ready = diagnostics.destination(self.address);
         let probe = HttpProbe::new();
         let ready = format!("http://{ready}/ready");
         // A global node waits for a majority, however long that takes.

@@ -45,3 +45,19 @@ async fn run_guide(page: &str) {
     runner.run_page(page).await;
     runner.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
+async fn gateway_is_served_with_metrics_on_another_address() {
+    let _lock = lock_default_addresses().await;
+    let mut runner = ExampleRunner::without_deployment(&torii_testing::envoy());
+    let commands = "```console
+$ torii demo-app --address 127.0.0.1:3000 --message hello &
+$ env TORII_GLOBAL_DIAGNOSTICS_ADDRESS=127.0.0.2 TORII_ZONE_DIAGNOSTICS_ADDRESS=127.0.0.2 torii run --from localhost:7443 --to localhost:3000 &
+$ curl -ksf --retry 60 --retry-all-errors --retry-delay 1 https://localhost:7443/
+hello
+$ curl -sf -o /dev/null http://127.0.0.2:5690/metrics
+```";
+    runner.run_markdown("metrics", commands).await;
+    runner.stop().await;
+}
