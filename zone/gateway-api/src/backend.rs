@@ -10,7 +10,7 @@ use torii_resource::gateway_api::{
 use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
-use crate::backend_tls::TlsPolicyTable;
+use crate::backend_tls::{TlsPolicyTable, backend_name};
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
 use crate::failover::{FailoverScope, why_unsupported};
@@ -64,14 +64,33 @@ impl RouteBackends<'_, '_> {
             reference.kind.as_deref().unwrap_or("Service"),
         ) {
             ("", "Service") => self.service(name, reference.port),
-            (api::EDGE_GROUP, api::HOST_KIND) => self.host(reference),
-            (api::MESH_GROUP, kind) => self.mesh_service(kind, name, reference.port),
+            (api::EDGE_GROUP, kind @ api::HOST_KIND) => self
+                .reject_tls_policy(kind, &name)
+                .and_then(|()| self.host(reference)),
+            (api::MESH_GROUP, kind) => self
+                .reject_tls_policy(kind, &name)
+                .and_then(|()| self.mesh_service(kind, name, reference.port)),
             (_, kind) => Err(unsupported_kind(kind)),
         };
         target.unwrap_or_else(|failure| {
             self.failures.push(failure.at(field));
             BackendTarget::Invalid
         })
+    }
+
+    /// Fails if a BackendTLSPolicy names a backend that is no Service, which would get plaintext.
+    fn reject_tls_policy(&mut self, kind: &str, name: &NamespacedName) -> Result<(), ApiFailure> {
+        let backend = backend_name(&name.namespace, kind, &name.name);
+        let policy = self.policies.of_service(&backend).next();
+        self.reader.inputs.insert(ResolverInput::BackendTls(backend));
+        let Some(policy) = policy else {
+            return Ok(());
+        };
+        let message = format!(
+            "BackendTLSPolicy {} asks for TLS to {kind} {}, and applies only to Services: see its status",
+            policy.meta.name, name.name
+        );
+        Err(ApiFailure::new("UnsupportedProtocol", message))
     }
 
     fn service(

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
-use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ParentStatus};
+use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef, SourceMeta};
 use torii_resource::hostname;
 
 use crate::model::ResolvedBackendTls;
@@ -19,6 +19,8 @@ pub(crate) struct CheckedTlsPolicy {
     pub(crate) meta: SourceMeta,
     /// Services, each with the name of the port if the policy applies to only one.
     pub(crate) targets: Vec<(NamespacedName, Option<String>)>,
+    /// The other targets, each with its index. It cannot apply to them, so connections to them fail.
+    unsupported: Vec<(usize, api::PolicyTarget)>,
     /// Connections to the targets fail while this is an error.
     pub(crate) tls: Result<Arc<ResolvedBackendTls>, ApiFailure>,
     unresolved: Vec<ApiFailure>,
@@ -56,22 +58,59 @@ impl CheckedTlsPolicy {
                 options: (!policy.spec.options.is_empty()).then(|| policy.field("spec.options")),
             }))
         });
-        let targets = policy.spec.target_refs.iter();
-        let services = targets.filter(|target| target.group.is_empty() && target.kind == "Service");
+        let mut targets = Vec::new();
+        let mut unsupported = Vec::new();
+        for (index, target) in policy.spec.target_refs.iter().enumerate() {
+            if target.is_service() {
+                let service = NamespacedName::new(namespace, &target.name);
+                targets.push((service, target.section_name.clone()));
+            } else {
+                unsupported.push((index, target.clone()));
+            }
+        }
         Self {
             meta: policy.meta.clone(),
-            targets: services
-                .map(|target| {
-                    (
-                        NamespacedName::new(namespace, &target.name),
-                        target.section_name.clone(),
-                    )
-                })
-                .collect(),
+            targets,
+            unsupported,
             tls,
             unresolved,
         }
     }
+
+    /// Returns the names of its Services, and the [`backend_name`] of each other target.
+    fn backends(&self) -> impl Iterator<Item = NamespacedName> {
+        let services = self.targets.iter().map(|(service, _)| service.clone());
+        let namespace = &self.meta.name.namespace;
+        let others = self.unsupported.iter();
+        services.chain(others.map(|(_, target)| backend_name(namespace, &target.kind, &target.name)))
+    }
+
+    /// Returns an entry of the status for the first target that is no Service.
+    pub(crate) fn unsupported_ancestor(&self) -> Option<ParentStatus> {
+        let (index, target) = self.unsupported.first()?;
+        let message = format!(
+            "spec.targetRefs[{index}].kind: {}; requests to {} {} fail",
+            api::PolicyTarget::NOT_A_SERVICE,
+            target.kind,
+            target.name
+        );
+        Some(ParentStatus {
+            parent_ref: ParentRef {
+                group: Some(target.group.clone()),
+                kind: Some(target.kind.clone()),
+                name: target.name.clone(),
+                ..ParentRef::default()
+            },
+            gateway: String::new(),
+            conditions: vec![ApiFailure::new("Invalid", message).condition(ACCEPTED)],
+        })
+    }
+}
+
+/// Returns the name by which the policies of a namespace are found for a backend that is no Service. No
+/// Service has such a name.
+pub(crate) fn backend_name(namespace: &str, kind: &str, name: &str) -> NamespacedName {
+    NamespacedName::new(namespace, &format!("{kind}:{}", name.to_ascii_lowercase()))
 }
 
 /// Gateway API lets an implementation add values with its own prefix to `wellKnownCACertificates`.
@@ -141,18 +180,15 @@ impl TlsPolicyTable {
         new: Option<CheckedTlsPolicy>,
     ) -> Vec<NamespacedName> {
         let mut services = Vec::new();
-        for (service, _) in self
-            .by_key
-            .remove(key)
-            .into_iter()
-            .flat_map(|old| old.targets)
-        {
-            self.by_service.remove(service.clone(), key.clone());
-            services.push(service);
+        if let Some(old) = self.by_key.remove(key) {
+            for service in old.backends() {
+                self.by_service.remove(service.clone(), key.clone());
+                services.push(service);
+            }
         }
-        for (service, _) in new.iter().flat_map(|new| &new.targets) {
+        for service in new.iter().flat_map(CheckedTlsPolicy::backends) {
             self.by_service.insert(service.clone(), key.clone());
-            services.push(service.clone());
+            services.push(service);
         }
         self.by_key.extend(new.map(|new| (key.clone(), new)));
         services

@@ -355,7 +355,7 @@ impl GatewayResolver {
                 .map(|gateway| gateway_ancestor(gateway, conditions.clone()));
             ObjectStatus {
                 observed_generation: policy.meta.generation,
-                parents: ancestors.collect(),
+                parents: ancestors.chain(policy.unsupported_ancestor()).collect(),
                 ..ObjectStatus::default()
             }
         });

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{ObjectRef, SourceMeta, descriptor, group_of};
 use crate::json_kind::JsonKind;
-use crate::kind::Descriptor;
+use crate::kind::{AdmissionContext, Descriptor};
+use crate::validation::check_spec;
+use crate::violation::Violations;
 
 /// Allows objects in other namespaces to refer to objects in its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -86,6 +88,14 @@ impl JsonKind for BackendTLSPolicy {
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor =
         descriptor("BackendTLSPolicy", "backendtlspolicies", &["btlspolicy"]);
+
+    fn validate_strict(spec: &Self, _: &AdmissionContext<'_>) -> Violations {
+        check_spec(|checker| {
+            checker.each("targetRefs", &spec.target_refs, |target, checker| {
+                checker.reject_if(!target.is_service(), "kind", PolicyTarget::NOT_A_SERVICE);
+            });
+        })
+    }
 }
 
 /// A Service, or one of its ports.
@@ -101,6 +111,16 @@ pub struct PolicyTarget {
     /// Name of the port. By default all ports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
+}
+
+impl PolicyTarget {
+    /// Why a policy cannot apply to any other target, with the fix.
+    pub const NOT_A_SERVICE: &str = "must be Service, with the empty group. For TLS to any other backend, route to a MeshExternalService that has tls";
+
+    /// Returns whether the target is a Service.
+    pub fn is_service(&self) -> bool {
+        self.group.is_empty() && self.kind == "Service"
+    }
 }
 
 /// The requirements for a backend's certificate.

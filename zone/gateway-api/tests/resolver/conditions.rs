@@ -178,6 +178,30 @@ fn endpoint_change_leaves_routes_unchanged_and_prefers_ready_endpoints() {
 }
 
 #[test]
+fn backend_tls_policy_for_other_kind_is_error_and_closes_only_its_namespace() {
+    for target in [
+        "group: torii.io, kind: Host, name: app.internal".to_owned(),
+        format!("group: kuma.io, kind: MeshService, name: {MESH_SERVICE}"),
+    ] {
+        for (id, is_closed) in [
+            ("BackendTLSPolicy sales/tls", true),
+            ("BackendTLSPolicy other/tls", false),
+        ] {
+            let mut zone = zone();
+            let port = if target.contains("Host") { ", port: 443" } else { "" };
+            zone.put(ROUTE, &route_to(&format!("{{{target}{port}}}")));
+            let is_invalid =
+                |zone: &Zone| zone.route().rules[0].backends[0].target == BackendTarget::Invalid;
+            zone.put(id, &format!("targetRefs: [{{{target}}}]\nvalidation: {{hostname: app.internal, wellKnownCACertificates: System}}"));
+            assert_eq!(zone.condition(id, ACCEPTED).reason, "Invalid");
+            assert_eq!(is_invalid(&zone), is_closed, "{id}: {target}");
+            zone.remove(id);
+            assert!(!is_invalid(&zone), "{target}");
+        }
+    }
+}
+
+#[test]
 fn invalid_backend_tls_policy_never_falls_back_to_plaintext() {
     let mut zone = zone();
     zone.put(ROUTE, &route_to("{name: shop, port: 80}"));

@@ -60,7 +60,11 @@ pub(super) fn parents(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<W
             .filter_map(|target| target_key(target, namespace))
             .collect(),
         WatchedKind::BackendTlsPolicy => items(&spec["targetRefs"])
-            .filter_map(|target| core_key(target, WatchedKind::Service, namespace))
+            .filter_map(|target| match target["group"].as_str() {
+                // The zone must not send plaintext to such a backend.
+                Some(EDGE_GROUP | MESH_GROUP) => Some(WatchedKind::Namespace.key("", namespace)),
+                _ => core_key(target, WatchedKind::Service, namespace),
+            })
             .collect(),
         WatchedKind::ReferenceGrant => vec![WatchedKind::Namespace.key("", namespace)],
         _ => items(&spec["parentRefs"])

@@ -59,6 +59,9 @@
 - kinds: [BackendTLSPolicy]
   fields: [spec.validation.wellKnownCACertificates]
   read_by: {zone/gateway-api/src/backend_tls.rs: well_known_ca_certificates}
+- kinds: [BackendTLSPolicy]
+  fields: ['spec.targetRefs[].group']
+  read_by: {common/resource/src/gateway_api/policy.rs: self.group.is_empty()}
 - kinds: [Mesh]
   fields: ['mtls.backends[].name']
   read_by: {common/resource/src/mesh_ca.rs: backend.name == mtls.enabled_backend}
