@@ -7,6 +7,7 @@ import urllib.parse
 
 import pytest
 
+from chaos.harness.clients import HOST
 from chaos.local.resources import Site, policy
 
 NOBODY = {"allow": ["192.0.2.1"]}
@@ -93,6 +94,19 @@ def test_host_with_one_route_forwards_path_as_sent(site):
     for path in ("//lead", "/%2F/jobs", "/a%5C..%5Cb", "/x/https://example.com/y", "/a;v=1"):
         assert site.get(path).echo["path"] == path
     assert b"%00" in site.get("/a%00").body
+
+
+@pytest.mark.parametrize("tls", [False, True])
+def test_only_well_formed_authority_is_routed(site, tls):
+    site.serve(site.route("app"))
+    options = {"tls": True, "server_name": HOST} if tls else {}
+    for host in (HOST, HOST.upper(), f"{HOST}.", f"{HOST}:8080", f"{HOST}.:80"):
+        assert site.status(host=host, **options) == 200, host
+    for host in ("a_b.test", "192.0.2.1:80", "[2001:db8::1]", "[2001:db8::1]:80"):
+        assert site.status(host=host, **options) == 404, host
+    for host in (f"{HOST}:http", f"{HOST}:", f".{HOST}", "a..test", "a,b.test", "a!b.test", "[name]", "*.test"):
+        response = site.get(host=host, **options)
+        assert response.status == 400 and (site.is_kuma or b"Host header" in response.body), host
 
 
 def forged(*names):

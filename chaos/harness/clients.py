@@ -47,7 +47,7 @@ class Connection:
     """One HTTP/1.1 connection, which is never opened again."""
 
     def __init__(self, address, host=HOST, tls=False, port=None, **options):
-        self.host, self.http = host, http.client.HTTPConnection(host)
+        self.host, self.http = host, http.client.HTTPConnection(address, port or 80)
         self.http.auto_open = 0
         options.setdefault("server_name", host if tls else None)
         self.http.sock = open_socket(address, port or (443 if tls else 80), **options)

@@ -1,14 +1,19 @@
 //! Models how Envoy's HTTP connection manager validates and normalizes a request before routing
 //! (gateway-xds §2.2, as configured in `gateway::chain`).
 
+use std::sync::LazyLock;
+
+use regex::bytes::Regex;
 use torii_api_types::explain::LocalReply;
 use torii_api_types::explain::{GatewayRequest, host_and_port};
 use torii_ir::VirtualHost;
-use torii_ir::edge::{EscapedSlashes, PathGuard, RequestRules, Underscores, header_alias};
+use torii_ir::edge::{
+    EscapedSlashes, PathGuard, RequestRules, Underscores, authority, header_alias,
+};
 use torii_resource::http_path::{self, NormalizedPath, Slashes};
 
 use crate::headers::Headers;
-use crate::query;
+use crate::{pattern, query};
 
 /// Methods that Envoy's HTTP/1 parser accepts. Others get a 400 response (HTTP/2 accepts any
 /// method).
@@ -72,7 +77,18 @@ pub(crate) fn normalize_request(
     }
     headers.set("x-forwarded-proto", request.scheme());
     headers.authority = strip_trailing_dot(&request.authority);
+    if !is_well_formed(&headers.authority) {
+        return Err(LocalReply::by_envoy(authority::STATUS, authority::REASON));
+    }
     Ok(headers)
+}
+
+fn is_well_formed(text: &str) -> bool {
+    static EXPRESSION: LazyLock<Option<Regex>> =
+        LazyLock::new(|| pattern::compile(authority::PATTERN).ok());
+    EXPRESSION
+        .as_ref()
+        .is_some_and(|expression| expression.is_match(text.as_bytes()))
 }
 
 fn normalize_path(target: &str, rules: &RequestRules<'_>) -> Result<NormalizedPath, &'static str> {

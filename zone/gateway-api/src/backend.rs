@@ -82,7 +82,9 @@ impl RouteBackends<'_, '_> {
     fn reject_tls_policy(&mut self, kind: &str, name: &NamespacedName) -> Result<(), ApiFailure> {
         let backend = backend_name(&name.namespace, kind, &name.name);
         let policy = self.policies.of_service(&backend).next();
-        self.reader.inputs.insert(ResolverInput::BackendTls(backend));
+        self.reader
+            .inputs
+            .insert(ResolverInput::BackendTls(backend));
         let Some(policy) = policy else {
             return Ok(());
         };

@@ -82,7 +82,8 @@ impl CheckedTlsPolicy {
         let services = self.targets.iter().map(|(service, _)| service.clone());
         let namespace = &self.meta.name.namespace;
         let others = self.unsupported.iter();
-        services.chain(others.map(|(_, target)| backend_name(namespace, &target.kind, &target.name)))
+        services
+            .chain(others.map(|(_, target)| backend_name(namespace, &target.kind, &target.name)))
     }
 
     /// Returns an entry of the status for the first target that is no Service.

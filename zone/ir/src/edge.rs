@@ -1,6 +1,7 @@
 //! What the edge policies do to the requests of a route (decision 041).
 
 mod access;
+pub mod authority;
 mod client;
 mod guard;
 pub mod header_alias;

@@ -7,6 +7,7 @@
 //! drain all connections on the port. The exception is a MeshFaultInjection with several entries. The filters of
 //! the edge policies are inside four of these, the [slots](crate::slot), which are filled without a drain.
 
+pub mod authority;
 pub mod fault_injection;
 pub(crate) mod gzip;
 pub mod permission;
@@ -28,7 +29,9 @@ pub use policies::slot_filters;
 
 /// The filters, in the order in which they see a request. The router follows them.
 pub const FILTERS: &[FilterKind] = &[
-    // First, so that the responses of the other filters get CORS headers and error pages too.
+    // A login would put the authority into its redirects.
+    authority::KIND,
+    // Early, so that the responses of the other filters get CORS headers and error pages too.
     policies::KIND,
     // Before the rate limit, so that denied requests do not count against it.
     permission::KIND,

@@ -38,7 +38,7 @@ pub use access::agent_cluster;
 pub(crate) use access::socket_cluster;
 pub use authentication::login_secrets;
 pub use closed::close_protected_routes;
-pub(crate) use responses::{backend_cookie, set_endpoint_cookie};
+pub(crate) use responses::{abort, backend_cookie, set_endpoint_cookie};
 pub(crate) use shared::SharedValues;
 pub use torii_ir::name::LOGIN_SECRET_PREFIX;
 

@@ -181,6 +181,12 @@
             '@type': type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation
             mutations: [{remove: forwarded}, {remove: x-forwarded-for}, {remove: x-forwarded-host}, {remove: x-forwarded-port}, {remove: x-real-ip}]
 
+- reason: gateways answer 400 to a Host header that is no hostname or address
+  noticeable: true
+  in: [gateway]
+  fields:
+    http.checksAuthority: [[null, true]]
+
 - reason: details of errors, request IDs and compression differ
   fields:
     compressor.responseDirectionConfig.uncompressibleResponseCodes: [[null, [206]]]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use torii_render::filters::authority;
 
 use super::clusters::Clusters;
 use super::json::{camel, digest, entries, package, set, take, take_items};
@@ -26,7 +27,11 @@ pub(super) fn add_hosts(
     let reads_headers = manager.fields["useRemoteAddress"] != true
         || manager.fields.get("xffNumTrustedHops").is_some();
     manager.scope_if(!reads_headers, Scope::DirectClients);
-    let filters = take_items(&mut manager.fields, "httpFilters");
+    let mut filters = take_items(&mut manager.fields, "httpFilters");
+    // It acts before any route, and is no fault of a policy.
+    for _ in filters.extract_if(.., |filter| filter["name"] == authority::FILTER) {
+        set(&mut manager.fields, "checksAuthority", true.into());
+    }
     let mut hosts = take_items(&mut table, "virtualHosts");
     // The 421 of such a host makes the client repeat the request on the host's own filter chain.
     hosts.retain(|host| !matches!(items(&host["routes"]), [only] if only["name"] == "misdirected"));

@@ -188,7 +188,11 @@ fn backend_tls_policy_for_other_kind_is_error_and_closes_only_its_namespace() {
             ("BackendTLSPolicy other/tls", false),
         ] {
             let mut zone = zone();
-            let port = if target.contains("Host") { ", port: 443" } else { "" };
+            let port = if target.contains("Host") {
+                ", port: 443"
+            } else {
+                ""
+            };
             zone.put(ROUTE, &route_to(&format!("{{{target}{port}}}")));
             let is_invalid =
                 |zone: &Zone| zone.route().rules[0].backends[0].target == BackendTarget::Invalid;

@@ -34,6 +34,11 @@ pub(crate) fn differences(
             compare_forwarded(request, forwarded, actual, &mut diffs)
         }
     }
+    // Envoy selects a route before any filter runs, and adds its response headers to this refusal.
+    if matches!(&expected.outcome, RequestOutcome::Answered(reply) if reply.reason == torii_ir::edge::authority::REASON)
+    {
+        return diffs;
+    }
     let route = expected.route.chosen.as_ref().map(|chosen| {
         let name = chosen.route.rsplit('/').next().unwrap_or_default();
         format!("{name}/{}", chosen.rule)

@@ -43,8 +43,8 @@ fn rename_routes(expected: &mut Value) {
     }
 }
 
-/// Removes what Torii adds for the edge policies (decision 041): the slot, and the removal of forwarded
-/// headers.
+/// Removes what Torii adds for the edge policies (decision 041): the slot, the check of the authority,
+/// and the removal of forwarded headers.
 fn without_edge_policies(actual: &mut Value) {
     let listeners = actual["listeners"].as_object_mut().unwrap().values_mut();
     for chain in listeners.flat_map(|item| item["filterChains"].as_array_mut().unwrap()) {
@@ -52,7 +52,10 @@ fn without_edge_policies(actual: &mut Value) {
             let config = filter["typedConfig"].as_object_mut().unwrap();
             config.remove("earlyHeaderMutationExtensions");
             if let Some(Value::Array(filters)) = config.get_mut("httpFilters") {
-                filters.retain(|filter| !slot::is_slot(filter["name"].as_str().unwrap()));
+                filters.retain(|filter| {
+                    let name = filter["name"].as_str().unwrap();
+                    !slot::is_slot(name) && name != torii_render::filters::authority::FILTER
+                });
             }
         }
     }

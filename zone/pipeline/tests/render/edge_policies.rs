@@ -100,8 +100,8 @@ fn patch_cannot_remove_or_disable_slot() {
         format!(
             "{{httpFilter: {{operation: Remove}}}}, {{httpFilter: {{operation: AddLast, value: {router}}}}}"
         ),
-        manager("{op: remove, path: /httpFilters/0}"),
-        manager("{op: add, path: /httpFilters/0/disabled, value: true}"),
+        manager("{op: remove, path: /httpFilters/1}"),
+        manager("{op: add, path: /httpFilters/1/disabled, value: true}"),
     ] {
         let rendered = patched(&modifications);
         let listeners = resources_as_json(&rendered.resources, TypeUrl::Listener);
@@ -109,7 +109,15 @@ fn patch_cannot_remove_or_disable_slot() {
             .values()
             .flat_map(|listener| listener["filterChains"].as_array().unwrap());
         let first: Vec<_> = chains
-            .filter_map(|chain| chain.pointer("/filters/0/typedConfig/httpFilters/0"))
+            .filter_map(|chain| {
+                chain
+                    .pointer("/filters/0/typedConfig/httpFilters")?
+                    .as_array()
+            })
+            .filter_map(|all| {
+                all.iter()
+                    .find(|filter| filter["name"] != "malformed-authority")
+            })
             .collect();
         let is_slot = |filter: &&Value| {
             filter["name"].as_str().unwrap().starts_with("policies:")

@@ -1,7 +1,7 @@
 //! Renders what a connection manager does with slashes, underscores and upgrades (decision 052).
 
 use torii_ir::HttpSettings;
-use torii_ir::edge::{ClientSettings, EscapedSlashes, RequestRules, Underscores, header_alias};
+use torii_ir::edge::{ClientSettings, EscapedSlashes, RequestRules, Underscores, authority, header_alias};
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{PathWithEscapedSlashesAction, UpgradeConfig};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, LocalReplyConfig, ResponseMapper};
@@ -9,7 +9,7 @@ use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation
 
 use crate::policy::access_log;
 use crate::scoped_routes::SCOPE_KEY_HEADER;
-use crate::{header, wire};
+use crate::{filters, header, wire};
 
 pub(super) fn apply(
     settings: &ClientSettings,
@@ -69,6 +69,13 @@ fn refusals(rules: &RequestRules<'_>) -> Vec<ResponseMapper> {
         &is_upgrade,
         "the protocol in Upgrade is not enabled (ClientTrafficPolicy, upgrades)\n",
     )];
+    mappers.push(mapper(
+        &format!(
+            "'{}' in metadata.filter_metadata",
+            filters::authority::FILTER
+        ),
+        &format!("{}\n", authority::REASON),
+    ));
     let invalid_path = if rules.escaped_slashes == EscapedSlashes::Keep {
         "the path is invalid: it must not have # or %00\n"
     } else {

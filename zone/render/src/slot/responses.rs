@@ -86,7 +86,7 @@ pub(super) const MAINTENANCE: SlotFilter = composite::filter("maintenance", fals
 });
 
 /// Builds a filter that answers every request with `status`.
-pub(super) fn abort(status: u16) -> HttpFault {
+pub(crate) fn abort(status: u16) -> HttpFault {
     let abort = FaultAbort {
         error_type: Some(ErrorType::HttpStatus(status.into())),
         percentage: Some(FractionalPercent {

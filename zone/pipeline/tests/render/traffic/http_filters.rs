@@ -83,6 +83,19 @@ fn cases(filter: &str) -> Vec<Case> {
         check,
     };
     match filter {
+        "malformed-authority" => [mesh_gateway(""), api_gateway("")]
+            .map(|gateway| {
+                case(vec![gateway], |request| {
+                    request.expect(8080, &[], "HTTP/1.1 200");
+                    let with_service_name = Request {
+                        host: &format!("{}:http", request.host),
+                        path: request.path.clone(),
+                        ..*request
+                    };
+                    with_service_name.expect(8080, &[], "HTTP/1.1 400");
+                })
+            })
+            .into(),
         "policies" => vec![
             case(
                 vec![api_gateway(

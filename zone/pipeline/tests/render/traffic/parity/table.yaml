@@ -158,6 +158,9 @@ sections:
   - name: The port, the letter case and a trailing dot of `Host` are ignored.
     defaults: ['Routing: The port and letter case', 'Requests and responses: Trailing dot']
     expect: {requests: [{send: GET $PATH, status: 200, backend: {'GET /': 1}}]}
+  - name: A `Host` that is no hostname or address gets a 400.
+    defaults: ['Requests and responses: A `Host` that is no DNS name']
+    expect: {requests: [{send: GET $PATH, host: 'exact.test:http', status: 400}]}
   - name: A request that no rule matches gets a 404.
     expect:
       requests:
