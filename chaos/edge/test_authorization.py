@@ -26,6 +26,23 @@ def three_restrictions(site, issuer):
     ]
 
 
+def test_second_client_traffic_policy_keeps_certificates_and_client_address(site):
+    ca = site.deployment.ca
+    first = {"clientCertificate": {"caRef": {"name": "clients"}}, "clientAddress": {"trustedSources": ["127.0.0.1"]}}
+    site.serve(
+        site.route("app", listener="https"),
+        ca_bundle("clients", ca),
+        policy("ClientTrafficPolicy", "first", site.on_gateway(), **first),
+        policy("ClientTrafficPolicy", "second", site.on_gateway("https"), timeouts={"request": "60s"}),
+        policy("AuthorizationPolicy", "inside", site.on_gateway(), sourceIPs={"allow": ["127.0.0.0/8"]}),
+    )
+    with pytest.raises(OSError):
+        site.get(tls=True)
+    options = {"tls": True, "certificate": Certificate.create("merged", "client.example.com", ca=ca)}
+    assert site.status(**options) == 200
+    assert site.status("/", {"x-forwarded-for": "192.0.2.1"}, **options) == 403
+
+
 def test_restrictions_of_gateway_and_route_add_up(site, issuer):
     site.serve(*three_restrictions(site, issuer))
     admin = issuer.bearer(groups=["admin"])

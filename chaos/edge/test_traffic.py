@@ -148,7 +148,7 @@ def test_compression_keeps_ranges_and_streams(site):
     site.serve(
         *(site.route("app"), site.route("plain", "/plain")),
         policy("CompressionPolicy", "all", site.on_gateway(), encodings=["br", "gzip"]),
-        policy("CompressionPolicy", "off", site.on_route("plain")),
+        policy("CompressionPolicy", "off", site.on_route("plain"), encodings=[]),
     )
     browser = {"accept-encoding": "gzip, deflate, br, zstd"}
     assert site.get("/large", browser).headers["content-encoding"] == "br"

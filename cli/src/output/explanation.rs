@@ -95,7 +95,9 @@ impl ExplanationWriter {
                 PolicyResult::Passes => TextStyle::Good,
                 PolicyResult::Denies => TextStyle::Bad,
                 PolicyResult::NotChecked | PolicyResult::Unknown => TextStyle::Warning,
-                PolicyResult::Applies | PolicyResult::NotReached => TextStyle::Faint,
+                PolicyResult::Applies | PolicyResult::NotReached | PolicyResult::Overridden => {
+                    TextStyle::Faint
+                }
             };
             let result = style.apply(&format!("{:13}", trace.result), self.color);
             let separator = if trace.policy.is_empty() { "" } else { ": " };

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
-use torii_resource::edge::{self, EdgeTarget, Exemptions, LimitMode, PolicySpec};
+use torii_resource::edge::{
+    self, EdgeTarget, Exemptions, FieldRole, LimitMode, PolicyFields, PolicySpec,
+};
 use torii_resource::gateway_api::{self as api, SourceMeta, label};
 use torii_resource::{Resource, ResourceKey};
 
@@ -60,7 +62,7 @@ impl Restriction {
             targets,
             exemptions: exemptions.unwrap_or_default(),
             is_overridable: matches!(&spec, Some(PolicySpec::Authentication(policy)) if policy.overridable),
-            checks: checks(spec.as_ref()),
+            checks: checks(spec.as_ref(), &PolicyFields::of(resource)),
             settings,
             meta,
         }
@@ -106,7 +108,7 @@ impl Restriction {
     }
 }
 
-fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
+fn checks(spec: Option<&PolicySpec>, fields: &PolicyFields) -> BTreeSet<&'static str> {
     let all = match spec {
         Some(PolicySpec::Authentication(policy))
             if policy
@@ -129,15 +131,21 @@ fn checks(spec: Option<&PolicySpec>) -> BTreeSet<&'static str> {
             ),
         ],
         Some(PolicySpec::BodyLimit(_)) => vec![(true, "a body limit")],
-        Some(PolicySpec::ClientTraffic(policy)) => vec![(
-            policy.client_certificate.is_some(),
-            "the check of client certificates",
-        )],
+        Some(PolicySpec::ClientTraffic(_)) => {
+            let has = |role| fields.iter().any(|(_, field)| field.role == role);
+            vec![
+                (
+                    has(FieldRole::Restriction),
+                    "the check of client certificates",
+                ),
+                (has(FieldRole::Safeguard), "the source of client addresses"),
+            ]
+        }
         Some(PolicySpec::RateLimit(policy)) => {
             vec![(policy.mode != Some(LimitMode::Shadow), "a rate limit")]
         }
-        // An invalid policy refuses every request.
-        _ => vec![(true, "a restriction")],
+        // An invalid policy refuses every request, unless it has only settings.
+        _ => vec![(fields.role() > FieldRole::Setting, "a restriction")],
     };
     all.into_iter()
         .filter_map(|(is_set, name)| is_set.then_some(name))

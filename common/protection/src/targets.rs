@@ -78,9 +78,10 @@ impl ProtectionIndex {
                 .filter_map(|key| Some(((2, 2), &**self.policies.get(key)?))),
         );
         all.sort_by_cached_key(|((owner, level), policy)| {
-            (*owner, std::cmp::Reverse(*level), policy.meta.precedence())
+            let rank = std::cmp::Reverse((*level, !policy.checks.is_empty()));
+            (*owner, rank, policy.meta.precedence())
         });
-        // One AuthenticationPolicy applies, as in zone/translate/src/edge/combine.rs.
+        // One AuthenticationPolicy applies, as in zone/gateway-api/src/edge/merge.rs.
         let mut selected = Vec::new();
         let mut authentication: Option<(u8, &Restriction)> = None;
         for ((owner, _), policy) in all {

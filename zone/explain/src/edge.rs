@@ -8,8 +8,8 @@ use std::fmt::Display;
 
 use torii_ir::edge::{
     AddressRule, AllowedIdentity, Authentication, AuthenticationMethod, ClientSettings,
-    Compression, ErrorPages, EscapedSlashes, ExternalAuthorization, IdentityRule, KeyLocation,
-    LimitKey, Maintenance, SessionPersistence, SharedRateLimit, Underscores,
+    Compression, ErrorPages, EscapedSlashes, ExternalAuthorization, FieldOrigin, IdentityRule,
+    KeyLocation, LimitKey, Maintenance, SessionPersistence, SharedRateLimit, Underscores,
 };
 use torii_ir::{Chain, CorsRules, HttpPolicies, Source, Sourced, Traffic};
 use torii_resource::text::short_list;
@@ -35,8 +35,10 @@ pub(crate) enum PolicyNode<'a> {
     Authentication(&'a Authentication),
     External(&'a ExternalAuthorization),
     Identity(&'a IdentityRule),
-    Maintenance(&'a Source, &'a Maintenance),
+    Maintenance(&'a Maintenance),
     Session(&'a SessionPersistence),
+    /// One of the fields from which the other nodes were merged.
+    Field(&'a FieldOrigin),
 }
 
 impl<'a> PolicyNode<'a> {
@@ -52,6 +54,7 @@ impl<'a> PolicyNode<'a> {
             .iter()
             .map(|_| Self::Client(&chain.client));
         client
+            .chain(chain.client.origins.iter().map(Self::Field))
             .chain(addresses.iter().map(Self::Addresses))
             .collect()
     }
@@ -90,19 +93,18 @@ impl<'a> PolicyNode<'a> {
                 .map(|rule| Self::Identity(rule)),
         );
         all.extend(limits(true));
-        all.extend(pages.and_then(|responses| {
-            Some(Self::Maintenance(
-                &responses.source,
-                responses.maintenance.as_ref()?,
-            ))
-        }));
+        all.extend(
+            pages.and_then(|responses| responses.maintenance.as_ref().map(Self::Maintenance)),
+        );
         all.extend(policies.session_persistence.as_ref().map(Self::Session));
+        all.extend(policies.origins.iter().map(Self::Field));
         all
     }
 
     /// Returns `None` if the rule itself or several policies are the source.
     pub(crate) fn source(self) -> Option<&'a Source> {
         match self {
+            Self::Client(settings) if !settings.origins.is_empty() => None,
             Self::Client(ClientSettings { source, .. })
             | Self::Cors(CorsRules { source, .. })
             | Self::BodyLimit(Sourced { source, .. }) => source.as_ref(),
@@ -114,7 +116,8 @@ impl<'a> PolicyNode<'a> {
             | Self::External(ExternalAuthorization { source, .. })
             | Self::Identity(IdentityRule { source, .. })
             | Self::Session(SessionPersistence { source, .. })
-            | Self::Maintenance(source, _) => Some(source),
+            | Self::Field(FieldOrigin { source, .. })
+            | Self::Maintenance(Maintenance { source, .. }) => Some(source),
             Self::IdentityHeaders(_) => None,
         }
     }
@@ -128,7 +131,7 @@ impl<'a> PolicyNode<'a> {
             Self::Compression(_) => "compression",
             Self::Addresses(_) => "address rule",
             Self::Cors(_) => "CORS",
-            Self::IdentityHeaders(_) => return None,
+            Self::IdentityHeaders(_) | Self::Field(_) => return None,
             Self::RateLimit(limit) => {
                 return Some(format!(
                     "shared limit {}/{}",
@@ -149,7 +152,7 @@ impl<'a> PolicyNode<'a> {
             }
             Self::External(_) => "authorization service",
             Self::Identity(_) => "identity rule",
-            Self::Maintenance(..) => "maintenance",
+            Self::Maintenance(_) => "maintenance",
             Self::Session(_) => "session",
         };
         Some(label.to_owned())
@@ -159,6 +162,7 @@ impl<'a> PolicyNode<'a> {
     fn describe(self) -> String {
         match self {
             Self::Client(settings) => describe_client(settings),
+            Self::Field(origin) => format!("sets {}", origin.source.field),
             Self::ErrorPages(responses) => {
                 let statuses = responses.pages.iter().flat_map(|page| &page.statuses);
                 format!("error pages for {}", list(statuses, ", "))
@@ -208,10 +212,10 @@ impl<'a> PolicyNode<'a> {
                 "requires {}",
                 list(rule.any_of.iter().map(describe_identity), "; or ")
             ),
-            Self::Maintenance(_, maintenance) if maintenance.except.is_empty() => {
+            Self::Maintenance(maintenance) if maintenance.except.is_empty() => {
                 "maintenance".to_owned()
             }
-            Self::Maintenance(_, maintenance) => {
+            Self::Maintenance(maintenance) => {
                 format!(
                     "maintenance, except for {}",
                     list(&maintenance.except, ", ")

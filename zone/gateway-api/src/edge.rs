@@ -10,6 +10,7 @@ pub(crate) mod closed;
 pub(crate) mod compile;
 mod global_traffic;
 mod key_server;
+mod merge;
 pub(crate) mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,21 +18,23 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use torii_ir::edge::{
-    AddressRule, Authentication, Challenges, ClientSettings, Compression, DirectResponse,
-    ErrorPages, ExternalAuthorization, IdentityRule, KeyLocation, Maintenance, SessionPersistence,
+    AddressRule, Authentication, Challenges, Compression, DirectResponse, ErrorPages,
+    ExternalAuthorization, IdentityRule, KeyLocation, Maintenance, SessionPersistence,
     SharedRateLimit,
 };
 use torii_ir::tls::CaBundle;
-use torii_ir::{ClientTimeouts, PathRewrite, Secret, SecretName, Source};
+use torii_ir::{PathRewrite, Secret, SecretName, Source};
 use torii_resource::ResourceKey;
-use torii_resource::edge::{Exemptions, Requests};
+use torii_resource::edge::{Exemptions, PolicyFields, Requests};
 use torii_resource::gateway_api::{BackendRef, CorsFilter};
 use torii_resource::tags::Tags;
 
 use crate::model::BackendTarget;
 
+pub use client_traffic::ResolvedClientTraffic;
 pub use closed::ClosedRequests;
 pub use global_traffic::GlobalTraffic;
+pub use merge::{Defeat, LostField, MergedPolicies};
 
 /// An edge policy or `ExternalAuth` filter, valid or not.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,7 +43,9 @@ pub struct ResolvedPolicy {
     pub source: Source,
     /// The kind of the policy. A filter counts as an AuthorizationPolicy.
     pub kind: &'static str,
-    /// Of two policies at one level, the smaller wins.
+    /// The fields that it sets. Empty for a filter.
+    pub fields: PolicyFields,
+    /// Of two policies at one level, the smaller is the older.
     pub precedence: (i64, String, bool),
     /// Whether the AuthenticationPolicy of a ListenerSet or route may replace this one.
     pub is_overridable: bool,
@@ -81,7 +86,7 @@ pub enum PolicyContent {
     /// The limit in bytes.
     BodyLimit(u64),
     /// A ClientTrafficPolicy.
-    ClientTraffic(ResolvedClientTraffic),
+    ClientTraffic(Box<ResolvedClientTraffic>),
     /// The requests or server names of a listener that have lost the policy.
     Closed(Vec<Requests>),
     /// A CompressionPolicy.
@@ -118,8 +123,8 @@ impl PolicyContent {
             source: policy.source.clone(),
             pages: Vec::new(),
             maintenance: Some(Maintenance {
-                retry_after: policy.maintenance.as_ref()?.retry_after,
                 except: Vec::new(),
+                ..policy.maintenance.clone()?
             }),
         })))
     }
@@ -147,23 +152,6 @@ pub struct LoginNeeds {
     pub is_secure: bool,
     /// `None` selects the trust store of the proxy's host.
     pub ca: Option<Arc<CaBundle>>,
-}
-
-/// A valid ClientTrafficPolicy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResolvedClientTraffic {
-    /// The settings, without HTTP/3.
-    pub settings: ClientSettings,
-    /// If set, HTTPS listeners also serve HTTP/3, and advertise this port or else their own.
-    pub http3: Option<Option<u32>>,
-    /// The timeouts of client connections, if it sets any.
-    pub timeouts: Option<Box<ClientTimeouts>>,
-    /// The CAs of client certificates.
-    pub client_ca: Option<Arc<CaBundle>>,
-    /// Whether a client may have no certificate.
-    pub is_certificate_optional: bool,
-    /// Whether proxies load the certificates of ListenerSets on demand.
-    pub loads_on_demand: bool,
 }
 
 /// What a policy is attached to, from the broadest to the most specific.

@@ -207,7 +207,7 @@ fn is_protected(
     let mut policies = backends
         .edge
         .levels(&backends.route.key, name, POLICY_LEVELS);
-    if policies.any(|(policy, _)| policy.resolved.restricts()) {
+    if policies.any(|(policy, _)| policy.resolved.fails_closed()) {
         return true;
     }
     for parent in backends.parents {
@@ -223,9 +223,9 @@ fn is_protected(
                 .inputs
                 .insert(ResolverInput::Policies(key.clone()));
             let mut policies = backends.edge.targeting(key);
-            if policies
-                .any(|(policy, _)| policy.resolved.has_exceptions() && policy.resolved.restricts())
-            {
+            if policies.any(|(policy, _)| {
+                policy.resolved.has_exceptions() && policy.resolved.fails_closed()
+            }) {
                 return true;
             }
         }

@@ -71,6 +71,18 @@ pub struct HttpPolicies {
     /// On a route, the cookie's name is specific to its backends. A virtual host has none.
     #[serde(skip_serializing_if = "is_default")]
     pub session_persistence: Option<SessionPersistence>,
+    /// The fields of each kind of which several policies were merged.
+    #[serde(skip)]
+    pub origins: Vec<FieldOrigin>,
+}
+
+/// A field of a policy that was merged with others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldOrigin {
+    /// The field.
+    pub source: Source,
+    /// Whether another policy sets it instead.
+    pub is_overridden: bool,
 }
 
 impl HttpPolicies {
@@ -317,7 +329,7 @@ pub enum LimitKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ErrorPages {
-    /// The policy.
+    /// The policy of the pages, if there are any.
     pub source: Source,
     /// The first that fits a response applies.
     #[serde(skip_serializing_if = "is_default")]
@@ -348,6 +360,9 @@ pub struct ErrorPage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Maintenance {
+    /// The policy, which need not be that of the pages.
+    #[serde(skip)]
+    pub source: Source,
     /// The value of `Retry-After`, in seconds.
     #[serde(skip_serializing_if = "is_default")]
     pub retry_after: Option<u64>,

@@ -18,7 +18,8 @@ use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 use torii_gateway_api::edge::{
-    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel, ResolvedPolicy,
+    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel,
+    ResolvedClientTraffic,
 };
 use torii_index::GatewayGroupView;
 use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
@@ -228,7 +229,7 @@ fn apply(
             rule.policies = Arc::new(combine::without_credentials(&rule.policies));
         } else {
             let cause = format!("oidc admits nobody, because {}", combine::LOGIN_NEEDS_HTTPS);
-            report_not_applied(policy, &cause, table, report);
+            report_not_applied(&policy.source, &cause, table, report);
         }
     }
     rule.action = combination
@@ -307,21 +308,16 @@ impl Fault {
     }
 }
 
-/// Warns that a policy has no effect on `xds_name`.
-fn report_not_applied(
-    policy: &ResolvedPolicy,
-    cause: &str,
-    xds_name: &str,
-    report: &mut Diagnostics,
-) {
+/// Warns that a policy, or one of its fields, has no effect on `xds_name`.
+fn report_not_applied(source: &Source, cause: &str, xds_name: &str, report: &mut Diagnostics) {
     let location = DiagnosticLocation {
         xds_name,
-        resource: &policy.source.resource.key(),
+        resource: &source.resource.key(),
     };
     report.note_in(
         (Category::NotApplied, Severity::Warning),
         location,
-        &*policy.source.field,
+        &*source.field,
         cause,
     );
 }
@@ -337,13 +333,18 @@ pub(crate) fn for_stream<'a>(
     let attached: Vec<_> = attached.into_iter().collect();
     let mut rules = Vec::new();
     let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
+    if client::has_irreconcilable_fields(&attached) {
+        return Err("two ClientTrafficPolicies of the listener conflict; see their status");
+    }
     for policy in attached.into_iter().map(|attached| &*attached.policy) {
         match (&policy.content, policy.kind) {
-            (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
+            (Err(_), "AuthorizationPolicy" | ResolvedClientTraffic::KIND)
+                if policy.fails_closed() =>
+            {
                 return Err("a policy of the listener or route is invalid; see its status");
             }
-            (Ok(PolicyContent::ClientTraffic(_) | PolicyContent::Closed(_)), _)
-            | (_, GlobalTraffic::KIND) => {}
+            (Ok(PolicyContent::Closed(_)), _)
+            | (_, GlobalTraffic::KIND | ResolvedClientTraffic::KIND) => {}
             (
                 Ok(PolicyContent::Authorization {
                     addresses,
@@ -364,7 +365,7 @@ pub(crate) fn for_stream<'a>(
                 rules.extend(addresses.clone());
                 if identity.is_some() || external.is_some() {
                     report_not_applied(
-                        policy,
+                        &policy.source,
                         "only sourceIPs applies to TCP and TLS listeners: select the HTTP listeners in targetRefs",
                         xds_name,
                         report,
@@ -372,7 +373,7 @@ pub(crate) fn for_stream<'a>(
                 }
             }
             _ => report_not_applied(
-                policy,
+                &policy.source,
                 "does not apply to TCP and TLS listeners: select the HTTP listeners in targetRefs",
                 xds_name,
                 report,
@@ -387,7 +388,7 @@ pub(crate) fn report_udp(attached: &[AttachedPolicy], xds_name: &str, report: &m
     let others = attached.iter();
     for attached in others.filter(|attached| attached.policy.kind != GlobalTraffic::KIND) {
         report_not_applied(
-            &attached.policy,
+            &attached.policy.source,
             "does not apply to UDP listeners: select the other listeners in targetRefs",
             xds_name,
             report,

@@ -141,6 +141,8 @@ pub enum PolicyResult {
     Denies,
     /// An earlier policy answers the request.
     NotReached,
+    /// Another policy sets the field.
+    Overridden,
     /// A value from a later version of Torii.
     #[serde(other)]
     Unknown,
@@ -154,6 +156,7 @@ impl fmt::Display for PolicyResult {
             Self::NotChecked => "not checked",
             Self::Denies => "denies",
             Self::NotReached => "not reached",
+            Self::Overridden => "overridden",
             Self::Unknown => "unknown",
         })
     }

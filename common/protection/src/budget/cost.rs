@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use torii_resource::edge::{self, Exemptions, PolicySpec};
+use torii_resource::edge::{self, Exemptions, FieldRole, PolicyFields, PolicySpec};
 use torii_resource::gateway_api::budget::GatewayCost;
 use torii_resource::gateway_api::matches::{self, ResolvedMatch};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
@@ -313,7 +313,7 @@ impl PolicyCost {
             backends: BTreeSet::new(),
             data: Vec::new(),
             pages: config(0),
-            restricts: edge::is_restriction(kind),
+            restricts: PolicyFields::of(resource).role() > FieldRole::Setting,
             has_exceptions: false,
         };
         if kind == ACME_CERTIFICATE {
@@ -360,7 +360,6 @@ impl PolicyCost {
     fn add_spec(&mut self, spec: &PolicySpec, resource: &Resource) {
         match spec {
             PolicySpec::Authentication(policy) => {
-                self.restricts = policy.none.is_none();
                 self.has_exceptions |= policy.overridable;
                 let mut scripts = usize::from(policy.selects_credential());
                 for method in policy.methods() {

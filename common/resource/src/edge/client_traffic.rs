@@ -88,8 +88,9 @@ pub struct ClientCertificate {
     /// `Required` (the default) or `Optional`. Needs `caRef`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ClientCertificateMode>,
-    /// Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`.
-    pub forward: bool,
+    /// Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`. Defaults to false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forward: Option<bool>,
 }
 
 /// Whether a client must have a certificate. An invalid one always fails the handshake.

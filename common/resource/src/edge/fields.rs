@@ -4,10 +4,12 @@
 //! sources and the header of `clientAddress`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::PolicySpec;
+use crate::gateway_api::SourceMeta;
 use crate::meta::Resource;
 
 use FieldRole::{Restriction, Safeguard, Setting};
@@ -153,7 +155,7 @@ pub fn is_restriction(kind: &str) -> bool {
         .any(|(_, _, role)| *role == Restriction)
 }
 
-/// A field that a policy sets.
+/// A field that a policy sets. Two are equal if they have the same effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetField {
     /// The first of its paths that is set, below `spec`.
@@ -162,14 +164,8 @@ pub struct SetField {
     pub role: FieldRole,
     /// The value at each of those paths.
     values: Vec<(&'static str, Value)>,
-}
-
-impl SetField {
-    /// Returns whether another policy writes the same. Both must be in one namespace, in which their
-    /// references mean the same.
-    pub fn has_same_value(&self, other: &Self) -> bool {
-        self.values == other.values
-    }
+    /// Where the references in the values lead.
+    namespace: Arc<str>,
 }
 
 /// The fields that one policy sets, by their names.
@@ -183,27 +179,29 @@ impl PolicyFields {
         let kind = policy.key.kind.as_str();
         let declared = declarations(kind);
         let spec: Value = serde_json::from_slice(&policy.spec).unwrap_or_default();
+        let namespace = SourceMeta::of(policy).name.namespace;
         let mut fields = Self::default();
         for &(path, name, role) in declared {
             let value = path.split('.').fold(&spec, |parent, key| &parent[key]);
             if !value.is_null() {
-                fields.add((path, name, role), value.clone());
+                fields.add((path, name, role), value.clone(), &namespace);
             }
         }
         if is_restriction(kind) {
             let lacks_field = fields.0.is_empty() && PolicySpec::parse(kind, &policy.spec).is_err();
             if lacks_field || has_unknown_path(&spec, "", declared) {
-                fields.add(("", UNKNOWN, Restriction), spec);
+                fields.add(("", UNKNOWN, Restriction), spec, &namespace);
             }
         }
         fields
     }
 
-    fn add(&mut self, (path, name, role): Declaration, value: Value) {
+    fn add(&mut self, (path, name, role): Declaration, value: Value, namespace: &Arc<str>) {
         let field = self.0.entry(name).or_insert(SetField {
             path,
             role,
             values: Vec::new(),
+            namespace: namespace.clone(),
         });
         field.role = field.role.max(role);
         field.values.push((path, value));

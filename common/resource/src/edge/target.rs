@@ -151,6 +151,11 @@ impl EdgeTarget {
         self.reference.is_kuma()
     }
 
+    /// Returns whether it selects the whole object, and not some of its listeners or one rule.
+    pub fn is_whole(&self) -> bool {
+        self.reference.section_name.is_none() && self.reference.tags.is_empty()
+    }
+
     /// Returns the path of the entry.
     pub fn field(&self) -> String {
         format!("spec.targetRefs[{}]", self.index)

@@ -98,7 +98,8 @@ impl PolicyCheck<'_> {
                 .source()
                 .map(|source| source.resource.to_string())
                 .unwrap_or_default();
-            let (result, reason) = match answer.is_none().then(|| self.decide(node, headers)) {
+            let is_reached = answer.is_none() || matches!(node, PolicyNode::Field(_));
+            let (result, reason) = match is_reached.then(|| self.decide(node, headers)) {
                 None => (PolicyResult::NotReached, String::new()),
                 Some(Decision::Continue(result, reason)) => (result, reason),
                 Some(Decision::Answer(reply)) => {
@@ -127,7 +128,11 @@ impl PolicyCheck<'_> {
 
     fn decide(&self, node: PolicyNode<'_>, headers: &Headers) -> Decision {
         match node {
+            PolicyNode::Field(origin) if origin.is_overridden => {
+                Decision::Continue(PolicyResult::Overridden, String::new())
+            }
             PolicyNode::Client(_)
+            | PolicyNode::Field(_)
             | PolicyNode::ErrorPages(_)
             | PolicyNode::Compression(_)
             | PolicyNode::IdentityHeaders(_)
@@ -142,7 +147,7 @@ impl PolicyCheck<'_> {
             PolicyNode::Authentication(policy) => self.credentials(policy, headers),
             PolicyNode::External(_) => not_checked("the service is not asked"),
             PolicyNode::Identity(rule) => self.identity(rule),
-            PolicyNode::Maintenance(_, maintenance) => self.maintenance(maintenance),
+            PolicyNode::Maintenance(maintenance) => self.maintenance(maintenance),
         }
     }
 

@@ -1,4 +1,5 @@
 mod authentication;
+mod merging;
 
 use torii_api_types::explain::{Explanation, GatewayRequest, RequestOutcome};
 use torii_index::{GatewayView, Index, ProxyId};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::Source;
-use torii_resource::edge::{Exemptions, MatchKind, Requests, RetainedMatches};
+use torii_resource::edge::{Exemptions, MatchKind, PolicyFields, Requests, RetainedMatches};
 use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
 use torii_resource::hostname::covers;
 use torii_resource::{ResourceKey, gateway_api::SourceMeta};
@@ -87,6 +87,7 @@ impl ClosedRequests {
             source: self.source.clone(),
             // No other policy replaces one of this kind.
             kind: "AuthorizationPolicy",
+            fields: PolicyFields::default(),
             precedence: Default::default(),
             is_overridable: false,
             exemptions: Exemptions::default(),

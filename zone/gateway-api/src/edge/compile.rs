@@ -10,7 +10,9 @@ use torii_ir::edge as ir;
 use torii_ir::tls::CaBundle;
 use torii_ir::{Duration, PathRewrite, ResourceRef, Source};
 use torii_resource::Resource;
-use torii_resource::edge::{self as spec, Exemptions, KeyRef, NameRef, PolicySpec, values};
+use torii_resource::edge::{
+    self as spec, Exemptions, KeyRef, NameRef, PolicyFields, PolicySpec, values,
+};
 use torii_resource::gateway_api::status::ApiCondition;
 use torii_resource::gateway_api::{CorsFilter, NamespacedName, SourceMeta};
 use torii_resource::json_kind::{GoDuration, IntOrString};
@@ -85,6 +87,7 @@ pub(crate) fn policy(
     let resolved = ResolvedPolicy {
         source: reader.source,
         kind,
+        fields: PolicyFields::of(resource),
         precedence: meta.precedence(),
         is_overridable,
         exemptions,
@@ -120,6 +123,7 @@ pub(crate) fn filter(
     Arc::new(ResolvedPolicy {
         source,
         kind: "AuthorizationPolicy",
+        fields: PolicyFields::default(),
         precedence: route.precedence(),
         is_overridable: false,
         exemptions: Exemptions::default(),
@@ -250,7 +254,7 @@ impl<'b> PolicyReader<'_, 'b> {
                 PolicyContent::BodyLimit(size(spec.max_request_size.as_ref()).unwrap_or_default())
             }
             PolicySpec::ClientTraffic(spec) => {
-                PolicyContent::ClientTraffic(self.client_traffic(*spec)?)
+                PolicyContent::ClientTraffic(Box::new(self.client_traffic(*spec)?))
             }
             PolicySpec::Compression(spec) => {
                 PolicyContent::Compression(Arc::new(compression(*spec, source)))
@@ -344,6 +348,7 @@ impl<'b> PolicyReader<'_, 'b> {
                 .maintenance
                 .as_ref()
                 .map(|maintenance| ir::Maintenance {
+                    source: self.source.clone(),
                     retry_after: maintenance
                         .retry_after
                         .and_then(GoDuration::to_std)

@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
-use torii_resource::edge::{self, EdgeTarget};
+use torii_resource::edge::{self, EdgeTarget, FieldRole};
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
 use torii_resource::gateway_api::{self as api, BackendRef, SourceMeta};
+use torii_resource::text::short_list;
 
-use super::{AttachedPolicy, ClosedRequests, PolicyContent, PolicyLevel, ResolvedPolicy};
+use super::{
+    AttachedPolicy, ClosedRequests, Defeat, MergedPolicies, PolicyContent, PolicyLevel,
+    ResolvedPolicy,
+};
 use crate::backend::RouteBackends;
 use crate::model::{BackendTarget, BackendUse};
 use crate::multimap::MultiMap;
@@ -16,6 +20,9 @@ use crate::reference::ApiFailure;
 
 /// An object has room for eight conditions, and may need four for itself.
 const MAX_AFFECTED_CONDITIONS: usize = 4;
+/// The type of the condition about overridden fields, and how many it names.
+const OVERRIDDEN: &str = "torii.io/Overridden";
+const MAX_OVERRIDDEN_FIELDS: usize = 8;
 
 /// An edge policy, valid or not.
 #[derive(Clone, Debug)]
@@ -54,9 +61,7 @@ impl CheckedEdgePolicy {
     /// Returns the conditions for one ancestor. `failure` is a fault of the targets that lead to it.
     pub(crate) fn conditions(&self, failure: Option<&ApiFailure>) -> Vec<ApiCondition> {
         let accepted = match (&self.failure, failure) {
-            (Some(invalid), _)
-                if !invalid.is_pending() && edge::is_restriction(self.resolved.kind) =>
-            {
+            (Some(invalid), _) if !invalid.is_pending() && self.resolved.fails_closed() => {
                 ApiCondition {
                     message: format!("{}; the routes of the policy answer 500", invalid.message),
                     ..invalid.condition(ACCEPTED)
@@ -86,9 +91,14 @@ impl ResolvedPolicy {
         matches!(self.kind, "AuthorizationPolicy" | "RateLimitPolicy")
     }
 
-    /// Returns whether the policy can refuse a request. An exemption from authentication cannot.
-    pub(crate) fn restricts(&self) -> bool {
-        edge::is_restriction(self.kind) && self.content != Ok(PolicyContent::Authentication(None))
+    /// Returns whether its requests must fail while it cannot be applied. Otherwise it is skipped.
+    pub fn fails_closed(&self) -> bool {
+        self.adds_up() || self.fields.role() > FieldRole::Setting
+    }
+
+    /// Returns whether the policy of a ListenerSet or route cannot replace this one.
+    pub(super) fn forbids_override(&self) -> bool {
+        self.kind == "AuthenticationPolicy" && !self.is_overridable
     }
 
     /// Returns whether some routes of its listeners may be without the policy.
@@ -240,31 +250,84 @@ impl EdgePolicyTable {
         })
     }
 
-    /// Returns the older policy of the same kind that has the same target, and therefore applies instead.
+    /// Returns the policies of one kind for the listener or rule that a target selects, each at its level.
+    fn competing(&self, policy: &CheckedEdgePolicy, target: &EdgeTarget) -> Vec<AttachedPolicy> {
+        let key = policy.stored_key(target);
+        let mut found = Vec::new();
+        for (other, other_target) in self.targeting(&key) {
+            let [part, other_part] = [target, other_target]
+                .map(|each| (&each.reference.section_name, &each.reference.tags));
+            let level = if other_target.is_whole() {
+                PolicyLevel::Route
+            } else if part == other_part {
+                PolicyLevel::Rule
+            } else {
+                continue;
+            };
+            if other.resolved.kind == policy.resolved.kind
+                && other.meta.is_global == policy.meta.is_global
+            {
+                found.push(AttachedPolicy {
+                    policy: other.resolved.clone(),
+                    level,
+                    backend: None,
+                });
+            }
+        }
+        found
+    }
+
+    /// Returns the conflict of a policy with another that sets one of its fields for the same target.
     pub(crate) fn conflict(
         &self,
         policy: &CheckedEdgePolicy,
         target: &EdgeTarget,
     ) -> Option<ApiFailure> {
-        let resolved = &policy.resolved;
-        let key = policy.stored_key(target);
-        let conflicting = self.targeting(&key).filter(|(other, other_target)| {
-            let [mine, theirs] = [target, other_target]
-                .map(|each| (&each.reference.section_name, &each.reference.tags));
-            other.resolved.kind == resolved.kind
-                && mine == theirs
-                && other.meta.is_global == policy.meta.is_global
-                && other.is_applied()
-        });
-        let (winner, _) = conflicting.min_by_key(|(other, _)| &other.resolved.precedence)?;
-        (!resolved.adds_up() && winner.meta.key != policy.meta.key).then(|| {
-            let message = format!(
-                "{}: the older {} {} has the same target: merge the two, or delete one",
-                target.field(),
-                resolved.kind,
-                winner.meta.name
-            );
-            ApiFailure::new("Conflicted", message)
+        let competing = self.competing(policy, target);
+        let merged = MergedPolicies::new(&competing);
+        let lost = merged.lost.iter().find(|lost| {
+            lost.policy.source == policy.resolved.source && lost.defeat != Defeat::Overridden
+        })?;
+        let effect = match lost.defeat {
+            Defeat::Irreconcilable => "Neither may lose, so its requests fail",
+            _ => "That value applies",
+        };
+        let message = format!(
+            "{}: {} also sets this for {}. {effect}: set it in only one of the two",
+            lost.path(),
+            lost.winner.source.resource,
+            target.field()
+        );
+        Some(ApiFailure::new("Conflicted", message))
+    }
+
+    /// Returns the condition that lists the fields of a policy which the policies of single listeners or
+    /// rules of its targets override. It is no fault.
+    pub(crate) fn overridden(&self, policy: &CheckedEdgePolicy) -> Option<ApiCondition> {
+        let mut lines = BTreeSet::new();
+        for whole in policy.allowed_targets().filter(|target| target.is_whole()) {
+            let key = policy.stored_key(whole);
+            for (other, part) in self.targeting(&key) {
+                if part.is_whole() || other.resolved.kind != policy.resolved.kind {
+                    continue;
+                }
+                let competing = self.competing(other, part);
+                for lost in MergedPolicies::new(&competing).lost {
+                    if lost.policy.source == policy.resolved.source {
+                        let place = part.reference.section_name.as_deref();
+                        lines.insert(format!(
+                            "{} sets {} for {}",
+                            lost.winner.source.resource,
+                            lost.path(),
+                            place.unwrap_or("the listeners with its tags")
+                        ));
+                    }
+                }
+            }
+        }
+        (!lines.is_empty()).then(|| {
+            let message = short_list(lines, "; ", MAX_OVERRIDDEN_FIELDS);
+            ApiCondition::new(OVERRIDDEN, true, "MoreSpecificPolicy", message)
         })
     }
 
@@ -290,13 +353,6 @@ impl EdgePolicyTable {
                 )
             });
         conditions.collect()
-    }
-}
-
-impl CheckedEdgePolicy {
-    /// An invalid policy that restricts no client is skipped.
-    fn is_applied(&self) -> bool {
-        self.failure.is_none() || edge::is_restriction(self.resolved.kind)
     }
 }
 

@@ -292,7 +292,12 @@ impl GatewayResolver {
         let ancestors = gateways
             .iter()
             .map(|(name, failure)| gateway_ancestor(name, policy.conditions(failure.as_ref())));
-        let parents: Vec<_> = ancestors.chain(others).collect();
+        let mut parents: Vec<_> = ancestors.chain(others).collect();
+        if let Some(overridden) = self.edge.overridden(policy) {
+            for parent in &mut parents {
+                parent.conditions.push(overridden.clone());
+            }
+        }
         ObjectStatus {
             observed_generation: policy.meta.generation,
             conditions: if parents.is_empty() {

@@ -96,7 +96,7 @@ fn accepted_condition_gives_cause() {
             "kind: HTTPRoute, name: shop",
             "none: {}",
             "Conflicted",
-            "infra/old",
+            "AuthenticationPolicy old.infra",
         ),
         (
             "",
@@ -160,7 +160,7 @@ fn accepted_condition_gives_cause() {
         zone.put(&id, &format!("targetRefs: [{{{target}}}]\n{spec}"))
             .put(
                 "AuthenticationPolicy infra/old 1",
-                "targetRefs: [{kind: HTTPRoute, name: shop}]\nnone: {}",
+                "targetRefs: [{kind: HTTPRoute, name: shop}]\napiKey: {secretRef: {name: old}}",
             );
         let accepted = zone.condition(&id, ACCEPTED);
         assert!(
@@ -169,6 +169,39 @@ fn accepted_condition_gives_cause() {
         );
         let has_kuma_effect = zone.0.mesh_policies("default").is_some();
         assert_eq!(has_kuma_effect, target.contains("Mesh") && flags.is_empty());
+    }
+}
+
+#[test]
+fn status_names_field_that_is_overridden_or_in_conflict() {
+    let all = "ClientTrafficPolicy infra/all 1";
+    let other = "ClientTrafficPolicy infra/other 2";
+    let mut zone = zone();
+    zone.put(all, &format!("{ON_GATEWAY}\ntimeouts: {{request: 1s}}"));
+    for (section, field, is_conflicted, is_overridden) in [
+        ("", "streamIdle: 2s", false, false),
+        ("", "request: 1s", false, false),
+        ("", "request: 2s", true, false),
+        (", sectionName: http", "streamIdle: 2s", false, false),
+        (", sectionName: http", "request: 2s", false, true),
+    ] {
+        let target = format!("targetRefs: [{{kind: Gateway, name: edge{section}}}]");
+        zone.put(other, &format!("{target}\ntimeouts: {{{field}}}"));
+        let names_field = |message: &str| message.contains("spec.timeouts.request");
+        let accepted = zone.condition(other, ACCEPTED);
+        assert_eq!(
+            names_field(&accepted.message),
+            is_conflicted,
+            "{accepted:?}"
+        );
+        assert!(zone.condition(all, ACCEPTED).holds());
+        let conditions = &zone.status(all).parents[0].conditions;
+        let overridden = status::find(conditions, "torii.io/Overridden");
+        assert_eq!(
+            overridden.is_some_and(|found| names_field(&found.message)),
+            is_overridden,
+            "{conditions:?}"
+        );
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use serde::Serialize;
 
-use super::ranges;
+use super::{FieldOrigin, ranges};
 use crate::{AccessLog, Duration, HttpSettings, Retry, Source, Sourced, is_default};
 
 /// The headers with which proxies describe a client, other than `X-Forwarded-Proto`, which Envoy maintains.
@@ -30,13 +30,16 @@ const KNOWN_UPGRADES: [&str; 7] = [
     "proxmox-backup-reader-protocol-v1",
 ];
 
-/// The settings of a ClientTrafficPolicy. The default is what a chain has without one.
+/// The merged settings of ClientTrafficPolicies. The default is what a chain has without one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientSettings {
-    /// The policy.
+    /// The most specific policy.
     #[serde(skip_serializing_if = "is_default")]
     pub source: Option<Source>,
+    /// The fields of all policies, if there are several.
+    #[serde(skip)]
+    pub origins: Vec<FieldOrigin>,
     /// `None` if no client may state another's address.
     #[serde(skip_serializing_if = "is_default")]
     pub trusted_proxies: Option<TrustedProxies>,
@@ -111,6 +114,16 @@ pub struct RequestRules<'a> {
 }
 
 impl ClientSettings {
+    /// Returns the policy, or the fields in effect if there are several.
+    pub fn sources(&self) -> impl Iterator<Item = &Source> {
+        let merged = self.origins.iter().filter(|origin| !origin.is_overridden);
+        let only = self
+            .source
+            .iter()
+            .take(usize::from(self.origins.is_empty()));
+        only.chain(merged.map(|origin| &origin.source))
+    }
+
     /// Returns [`TrustedProxies::header`].
     pub fn address_header(&self) -> Option<&str> {
         self.trusted_proxies.as_ref()?.header.as_deref()

@@ -292,7 +292,7 @@ impl<'a> Pass<'a> {
                 if self.rejections.may_have(&chain.source)
                     && let Some(rejected) = self.find_part(&Part::Chain(Box::new(chain.clone())))
                 {
-                    for source in chain.client.source.iter().chain([&chain.source]) {
+                    for source in chain.client.sources().chain([&chain.source]) {
                         self.report(source, "the listener's connections are closed", rejected);
                     }
                     self.report_routes_of(chain, gateway);

@@ -51,7 +51,7 @@ pub(super) fn connect(
             && let ir::Traffic::Http { route_table } = &chain.traffic
             && let Some(table) = gateway.route_tables.get(route_table)
         {
-            sources.extend(&chain.client.source);
+            sources.extend(chain.client.sources());
             for host in table.all_hosts() {
                 sources.push(&host.source);
                 sources.extend(host.routes.iter().map(|route| &route.source));

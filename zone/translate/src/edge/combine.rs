@@ -1,22 +1,23 @@
 //! Decides what the edge policies of one listener or rule mean together.
 //!
-//! All AuthorizationPolicies and RateLimitPolicies apply. Of any other kind, the most specific policy
-//! wins as a whole, and then the oldest. An AuthenticationPolicy yields to that of another object only if
-//! it is `overridable`. A listener's limit by identity skips the rules that are exempt from authentication.
+//! [`MergedPolicies`] selects the policy of each field. A listener's limit by identity skips the rules that
+//! are exempt from authentication.
 
-use std::cmp::Reverse;
+mod settings;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_gateway_api::edge::{
-    AttachedPolicy, GlobalTraffic, PolicyContent, PolicyLevel, ResolvedPolicy,
+    AttachedPolicy, Defeat, GlobalTraffic, MergedPolicies, PolicyContent, PolicyLevel,
+    ResolvedClientTraffic, ResolvedPolicy,
 };
 use torii_ir::edge::{
     Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule,
     LimitKey, MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit,
 };
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
-use torii_resource::edge::{ZoneList, is_restriction};
+use torii_resource::edge::ZoneList;
 
 use super::client::{self, NO_ADDRESS};
 use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
@@ -38,7 +39,7 @@ pub(super) struct Combination {
     /// The policy whose other methods apply, but whose login needs TLS.
     pub(super) plaintext_login: Option<Arc<ResolvedPolicy>>,
     /// The policies that have no effect although they are the most specific, each with the cause.
-    refused: Vec<(Arc<ResolvedPolicy>, String)>,
+    refused: Vec<(Source, String)>,
 }
 
 /// A restriction that cannot be enforced.
@@ -81,11 +82,12 @@ impl Combination {
         let has_authentication = kinds.any(|kind| kind == "AuthenticationPolicy");
         // The clients of an exempt route must not send the identity headers either.
         attached.retain(|entry| !rule.exempt.contains(entry));
-        // The sort is stable, which keeps the order of a rule's filters.
-        attached.sort_by(|left, right| {
-            (left.level, &left.policy.precedence).cmp(&(right.level, &right.policy.precedence))
-        });
-        let mut selected = result.select(&attached);
+        let merged = MergedPolicies::new(attached);
+        result.add_lost_fields(&merged);
+        // A chain has the origins of its own settings.
+        policies.origins = merged
+            .origins(|kind| ![ResolvedClientTraffic::KIND, GlobalTraffic::KIND].contains(&kind));
+        let mut selected = merged.selected.clone();
         // The other policies depend on the authentication.
         selected.sort_by_key(|entry| entry.policy.kind != "AuthenticationPolicy");
         for entry in selected {
@@ -98,7 +100,11 @@ impl Combination {
                 .credential_locations
                 .extend_from_slice(&entry.policy.credential_locations);
             let added = match &entry.policy.content {
-                Ok(content) => result.add(entry, content, &mut policies, listener, secure),
+                Ok(content) => {
+                    result.add_settings(&entry.policy, content, &merged, &mut policies);
+                    client::check_applied(&entry.policy, &merged, listener)
+                        .and_then(|()| result.add(entry, content, &mut policies, listener, secure))
+                }
                 Err(failure) => Err((
                     if failure.is_pending {
                         Cause::Pending
@@ -148,49 +154,30 @@ impl Combination {
         }
     }
 
-    /// Returns the policies that apply, each once. `attached` must be sorted by level and age.
-    fn select<'a>(&mut self, attached: &[&'a AttachedPolicy]) -> Vec<&'a AttachedPolicy> {
-        let mut selected: Vec<&AttachedPolicy> = Vec::new();
-        for of_owner in attached.chunk_by(|left, right| left.level.owner() == right.level.owner()) {
-            let mut candidates = of_owner.to_vec();
-            candidates.retain(|candidate| {
-                candidate.policy.content.is_ok() || is_restriction(candidate.policy.kind)
-            });
-            candidates.sort_by_key(|candidate| {
-                (!candidate.policy.adds_up()).then_some(Reverse(candidate.level))
-            });
-            let mut kinds = BTreeSet::new();
-            for candidate in candidates {
-                let policy = &candidate.policy;
-                if selected
-                    .iter()
-                    .any(|other| other.policy.source == policy.source)
-                {
-                    kinds.insert(conflict_key(policy));
-                } else if policy.adds_up() {
-                    selected.push(candidate);
-                } else if kinds.insert(conflict_key(policy)) {
-                    match selected
-                        .iter_mut()
-                        .find(|broader| conflict_key(&broader.policy) == conflict_key(policy))
-                    {
-                        Some(broader)
-                            if policy.kind == "AuthenticationPolicy"
-                                && !broader.policy.is_overridable =>
-                        {
-                            let cause = format!(
-                                "has no effect, because {} applies and is not overridable: ask its owner to set overridable: true",
-                                broader.policy.source.resource
-                            );
-                            self.refused.push((policy.clone(), cause));
-                        }
-                        Some(broader) => *broader = candidate,
-                        None => selected.push(candidate),
-                    }
+    /// Records the fields that lose to another policy without their author's consent. The status of a
+    /// policy has its other conflicts.
+    fn add_lost_fields(&mut self, merged: &MergedPolicies<'_>) {
+        for lost in &merged.lost {
+            let source = lost.policy.source.clone();
+            let winner = &lost.winner.source.resource;
+            match lost.defeat {
+                Defeat::NotOverridable => {
+                    let cause = format!(
+                        "has no effect, because {winner} applies and is not overridable: ask its owner to set overridable: true"
+                    );
+                    self.refused.push((source, cause));
                 }
+                Defeat::Irreconcilable => self.faults.push(Fault {
+                    source,
+                    message: format!(
+                        "{}: {winner} also sets this at the same level, and neither may lose: set it in only one of the two",
+                        lost.path()
+                    ),
+                    cause: Cause::Route,
+                }),
+                Defeat::Overridden | Defeat::Conflicted => {}
             }
         }
-        selected
     }
 
     /// Removes the methods that the listener cannot enforce. Fails if none is left.
@@ -222,7 +209,7 @@ impl Combination {
                 self.plaintext_login = Some(policy.clone());
             } else {
                 self.refused.push((
-                    policy.clone(),
+                    policy.source.clone(),
                     format!("{name} admits nobody, because {message}"),
                 ));
             }
@@ -240,7 +227,12 @@ impl Combination {
     ) -> Result<(), (Cause, String)> {
         let source = &attached.policy.source;
         match content {
-            PolicyContent::Authentication(None) | PolicyContent::Closed(_) => {}
+            PolicyContent::Authentication(None)
+            | PolicyContent::ClientTraffic(_)
+            | PolicyContent::Closed(_)
+            | PolicyContent::Compression(_)
+            | PolicyContent::ErrorPages(_)
+            | PolicyContent::Session(_) => {}
             PolicyContent::Authentication(Some(authentication)) => {
                 let check = policies.authentication.insert(authentication.check.clone());
                 self.fit_to_listener(check, &attached.policy, listener, secure)?;
@@ -289,26 +281,13 @@ impl Combination {
                     source: Some(source.clone()),
                 })
             }
-            PolicyContent::ClientTraffic(traffic) => {
-                if traffic.client_ca.is_some()
-                    && !traffic.is_certificate_optional
-                    && listener.verification.is_none()
-                {
-                    let message = "client certificates need HTTPS: attach the routes only to HTTPS listeners, or select those in targetRefs";
-                    return Err((Cause::Plaintext, message.to_owned()));
-                }
-            }
-            PolicyContent::Compression(compression) => {
-                policies.compression = Some(compression.clone())
-            }
             PolicyContent::Cors(filter) => {
                 policies.cors = Some(Arc::new(cors::translate(filter, Some(source.clone()))))
             }
-            PolicyContent::ErrorPages(pages) => policies.error_pages = Some(pages.clone()),
             // It applies to virtual hosts and clusters, and not to the requests of a rule.
             PolicyContent::GlobalTraffic(policy) => {
                 if let Some(cause) = exceeds_gateway(policy, listener.global_traffic()) {
-                    self.refused.push((attached.policy.clone(), cause));
+                    self.refused.push((source.clone(), cause));
                 }
             }
             PolicyContent::RateLimit {
@@ -321,7 +300,7 @@ impl Combination {
                 // One counter for all clients refuses too many requests, but admits no more.
                 if key.contains(&LimitKey::ClientAddress) && listener.lacks_client_address() {
                     self.refused.push((
-                        attached.policy.clone(),
+                        source.clone(),
                         format!("all clients share one counter, because {NO_ADDRESS}"),
                     ));
                 }
@@ -333,7 +312,6 @@ impl Combination {
             }
             PolicyContent::Respond(response) => self.response = Some(response.clone()),
             PolicyContent::Rewrite(rewrite) => self.rewrite = Some(rewrite.clone()),
-            PolicyContent::Session(session) => self.session = Some(session.clone()),
         }
         Ok(())
     }
@@ -362,14 +340,6 @@ fn limits_by_identity(policy: &ResolvedPolicy) -> bool {
             .key
             .iter()
             .any(|key| matches!(key, LimitKey::Claim(_)))
-}
-
-/// Identifies the policies of which only one applies. A rewrite does not replace a direct response.
-fn conflict_key(policy: &ResolvedPolicy) -> (&'static str, bool) {
-    (
-        policy.kind,
-        matches!(policy.content, Ok(PolicyContent::Rewrite(_))),
-    )
 }
 
 /// Describes the first failover that a route's policy lists and the gateway's does not allow.

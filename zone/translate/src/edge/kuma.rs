@@ -73,7 +73,7 @@ pub(crate) fn report_unselected(view: &GatewayGroupView, report: &mut Diagnostic
             .any(|listener| selects(tags, view, listener))
         {
             report_not_applied(
-                &attached.policy,
+                &attached.policy.source,
                 "the tags in targetRefs select no listener of the MeshGateway: correct them",
                 "all listeners",
                 report,

@@ -16,7 +16,7 @@ use super::listeners::report_mismatch;
 use super::port::port_name;
 use super::{ApiInput, certificate, report_tls_options};
 use crate::diagnostics::CachedDiagnostics;
-use crate::edge::client::on_demand_policy;
+use crate::edge::client;
 
 /// The listeners of one shared chain, by their exact hostname.
 pub(super) type Members = OrdMap<Arc<str>, Arc<ResolvedListener>>;
@@ -90,10 +90,7 @@ impl ListenerGroups {
                 routes: OrdMap::new(),
                 // Only the Gateway can set these two, so all members have the same.
                 client_validation: member.client_validation.clone(),
-                policies: on_demand_policy(&member.policies)
-                    .cloned()
-                    .into_iter()
-                    .collect(),
+                policies: client::valid(&*member.policies).cloned().collect(),
             }));
         }
         listeners
@@ -156,7 +153,7 @@ fn may_share(listener: &ResolvedListener) -> bool {
     listener.protocol == ListenerProtocol::Https
         && !listener.is_of_gateway()
         && !listener.hostname.starts_with('*')
-        && on_demand_policy(&listener.policies).is_some()
+        && client::loads_on_demand(&listener.policies)
 }
 
 /// Returns why a listener needs a chain although it [may share](may_share) one, with the fix.
