@@ -11,7 +11,7 @@ from chaos.harness.clients import HOST
 from chaos.local.resources import Site, policy
 
 NOBODY = {"allow": ["192.0.2.1"]}
-WORDS = ["admin", "admin", "api", "keys", "open", "%61dmin", "admin;v=1", "admin%3Bv", ".", "..", "%2e%2E"]
+WORDS = ["admin", "admin", "api", "keys", "open", "%61dmin", "admin;v=1", "admin%3Bv", "Admin", "KEYS", ".", "..", "%2e%2E"]
 SEPARATORS = ["/"] * 5 + ["//", "%2F", "%2f", "%5C", "\\"]
 
 
@@ -39,7 +39,7 @@ def readings(path):
     found = {path}
     for steps in itertools.permutations(STEPS):
         found.update(itertools.accumulate(steps, lambda text, step: step(text), initial=path))
-    return found
+    return found | {reading.lower() for reading in found}
 
 
 def paths():
@@ -87,6 +87,17 @@ def test_other_escapes_of_protected_path_are_refused(site):
     site.serve(site.route("app"), site.route("admin", "/@caf%C3%A9"), restriction, *transparent(site))
     expected = {"/@caf%C3%A9": 403, "/%40caf%C3%A9": 400, "/@caf%c3%a9": 400, "/@caf%C3%A9%3Bv": 400, "/users/jo%40example.com": 200}
     assert {path: site.status(path) for path in expected} == expected
+
+
+def test_only_other_readings_of_protected_path_are_refused(site):
+    restriction = policy("AuthorizationPolicy", "nobody", site.on_route("admin"), sourceIPs=NOBODY)
+    documents = [site.route("app"), site.route("admin", "/admin"), restriction]
+    site.serve(*documents)
+    expected = {"/admin/Users": 403, "/Admin/users": 400, "/ADMIN?/admin": 400, "/admin;v": 400, "/Administrator": 200}
+    assert {path: site.status(path) for path in expected} == expected
+    site.serve(*documents, *transparent(site))
+    for path in ("/@scope%2fpkg", "/page;jsessionid=1", "//lead"):
+        assert site.get(path).echo["path"] == path
 
 
 def test_host_with_one_route_forwards_path_as_sent(site):

@@ -16,7 +16,7 @@ pub mod budget;
 mod index;
 mod listener;
 mod loss;
-mod overlap;
+pub mod overlap;
 mod policy;
 mod replaced;
 mod retain;

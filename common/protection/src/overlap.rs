@@ -14,7 +14,7 @@ const MAX_STATES: usize = 2_000;
 const MAX_AUTOMATON_BYTES: usize = 1 << 18;
 
 /// Returns the whole segments with which all paths of a match start, each followed by a slash.
-pub(crate) fn common_segments(path: &PathMatch) -> String {
+pub fn common_segments(path: &PathMatch) -> String {
     match path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) => format!("{path}/"),
         PathMatch::Regex(pattern) => {
@@ -28,7 +28,7 @@ pub(crate) fn common_segments(path: &PathMatch) -> String {
 }
 
 /// Returns whether a request may meet both. Clients that repeat a header with two values are left out.
-pub(crate) fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
+pub fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
     let conflict = |left: &ValueMatch, right: &ValueMatch| match (left, right) {
         (ValueMatch::Exact(left), ValueMatch::Exact(right)) => left != right,
         _ => (*left == ValueMatch::Absent) != (*right == ValueMatch::Absent),
@@ -53,7 +53,7 @@ pub(crate) fn may_overlap(left: &HttpMatch, right: &HttpMatch) -> bool {
 }
 
 /// Returns whether a request that meets `both` has the method, headers and query that `other` asks for.
-pub(crate) fn implies_conditions(both: [&HttpMatch; 2], other: &HttpMatch) -> bool {
+pub fn implies_conditions(both: [&HttpMatch; 2], other: &HttpMatch) -> bool {
     let implies = |known: &ValueMatch, asked: &ValueMatch| {
         known == asked || *asked == ValueMatch::Present && *known != ValueMatch::Absent
     };
@@ -71,15 +71,16 @@ pub(crate) fn implies_conditions(both: [&HttpMatch; 2], other: &HttpMatch) -> bo
             .all(|asked| both.iter().any(|matcher| matcher.query.contains(asked)))
 }
 
-/// Returns `false` if it cannot tell without reading a regular expression.
-pub(crate) fn covers_path(outer: &PathMatch, inner: &PathMatch) -> bool {
+/// Returns whether `outer` matches all paths of `inner`, or `false` if it cannot tell without reading a regular expression.
+pub fn covers_path(outer: &PathMatch, inner: &PathMatch) -> bool {
     match outer {
         PathMatch::Prefix(_) => common_segments(inner).starts_with(&common_segments(outer)),
         _ => outer == inner,
     }
 }
 
-fn may_share_path(left: &PathMatch, right: &PathMatch) -> bool {
+/// Returns whether a path may match both. Of a regular expression, it reads only the literal start.
+pub fn may_share_path(left: &PathMatch, right: &PathMatch) -> bool {
     if !is_regex(left) && !is_regex(right) {
         return covers_path(left, right) || covers_path(right, left);
     }
@@ -95,7 +96,7 @@ fn is_regex(path: &PathMatch) -> bool {
 }
 
 /// Returns whether some path may match `both` and none of `taken`. Adds its cost to `steps`.
-pub(crate) fn has_path(both: [&PathMatch; 2], taken: &[&PathMatch], steps: &mut usize) -> bool {
+pub fn has_path(both: [&PathMatch; 2], taken: &[&PathMatch], steps: &mut usize) -> bool {
     let mut paths = both.to_vec();
     for other in taken {
         if both.iter().any(|path| covers_path(other, path)) {

@@ -11,6 +11,7 @@ use crate::action::{self, MatchedRoute};
 use crate::edge::{self, PolicyCheck};
 use crate::headers::Headers;
 use crate::health::HealthCheck;
+use crate::pattern::PatternCache;
 use crate::select::{self, Selected};
 use crate::{backend, client, normalize, query};
 
@@ -234,7 +235,7 @@ fn evaluate_request<'a>(
     };
     let own_reply = challenge
         .or_else(|| Some(health?.reply(gateway, |_, _| false)))
-        .or_else(|| normalize::reject_ambiguous_path(host, &headers));
+        .or_else(|| normalize::reject_ambiguous_path(host, &headers, &mut PatternCache::default()));
     let login = host.login_paths().remove(query::without(&headers.path));
     let has_own_route = own_reply.is_some() || login.is_some() || host.fallback.is_some();
     let route = if has_own_route {

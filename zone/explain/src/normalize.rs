@@ -119,8 +119,16 @@ pub(crate) fn reject_upgrade(
 }
 
 /// Returns the reply to a request that the guard of its host refuses.
-pub(crate) fn reject_ambiguous_path(host: &VirtualHost, headers: &Headers) -> Option<LocalReply> {
-    let is_refused = host.guards.refuses(query::without(&headers.path));
+pub(crate) fn reject_ambiguous_path(
+    host: &VirtualHost,
+    headers: &Headers,
+    patterns: &mut pattern::PatternCache,
+) -> Option<LocalReply> {
+    let is_refused = host.guards.paths.iter().any(|guard| {
+        let except = guard.except.as_ref();
+        patterns.matches(&guard.pattern, query::without(&headers.path))
+            && except.is_none_or(|except| !patterns.matches(except, &headers.path))
+    });
     is_refused.then(|| LocalReply::by_envoy(PathGuard::STATUS, PathGuard::REASON))
 }
 

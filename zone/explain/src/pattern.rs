@@ -1,5 +1,7 @@
 //! Matches regular expressions as Envoy does: against the entire string, byte by byte.
 
+use std::collections::BTreeMap;
+
 use regex::bytes::{Regex, RegexBuilder};
 
 use torii_resource::re2;
@@ -22,6 +24,21 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
         .size_limit(SIZE_LIMIT)
         .build()
         .map_err(|error| error.to_string())
+}
+
+/// Compiles each pattern once.
+#[derive(Debug, Default)]
+pub(crate) struct PatternCache(BTreeMap<String, Option<Regex>>);
+
+impl PatternCache {
+    /// Like [`matches()`]. A pattern that does not compile matches nothing.
+    pub(crate) fn matches(&mut self, pattern: &str, text: &str) -> bool {
+        if !self.0.contains_key(pattern) {
+            self.0.insert(pattern.to_owned(), compile(pattern).ok());
+        }
+        let compiled = self.0[pattern].as_ref();
+        compiled.is_some_and(|regex| regex.is_match(re2::latin1(text).as_bytes()))
+    }
 }
 
 #[cfg(test)]

@@ -287,7 +287,7 @@ struct Comparison<'a> {
     changed_routes: BTreeMap<[usize; 4], ChangedRoutes<'a>>,
     /// The same, by the Host header and the port of samples.
     by_authority: BTreeMap<String, BTreeMap<u32, ChangedRoutes<'a>>>,
-    matcher: RouteMatcher<'a>,
+    matcher: RouteMatcher,
     settings: SettingsCache,
 }
 
@@ -358,7 +358,6 @@ impl<'a> Comparison<'a> {
             return known.clone();
         }
         let is_same_host = old.host.guards.paths == new.host.guards.paths
-            && old.host.guards.spellings == new.host.guards.spellings
             && self.settings.of_host(old) == self.settings.of_host(new);
         let changed = is_same_host.then(|| {
             // A route that was not translated again is the same node in both versions.

@@ -364,6 +364,13 @@ pub enum Action {
     Fail(FailedRule),
 }
 
+impl Action {
+    /// Returns whether it is a direct response with a status from 400 to 499.
+    pub fn denies(&self) -> bool {
+        matches!(self, Self::Respond(response) if (400..500).contains(&response.status))
+    }
+}
+
 /// A rule that is invalid or has no backend.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FailedRule {

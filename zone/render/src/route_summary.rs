@@ -63,8 +63,11 @@ impl RouteSummary {
     /// Returns what decides the route's place among path prefixes, or `None` if it has no match.
     pub(crate) fn tree_route(&self) -> Option<TreeRoute> {
         let mut configs = self.filter_configs.iter();
+        let matcher = self.matcher.as_ref()?;
         Some(TreeRoute {
-            key: PathKey::new(self.matcher.as_ref()?),
+            key: PathKey::new(matcher),
+            // Envoy compiles the expressions of each copy, and those of a path guard can be long.
+            weight: 1 + matcher.encoded_len() / 512,
             can_copy: configs.all(|(name, config)| filters::is_stateless(name, config)),
         })
     }

@@ -11,6 +11,7 @@ pub(crate) mod guard;
 pub(crate) mod health;
 pub(crate) mod kuma;
 pub(crate) mod needs;
+mod path_index;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

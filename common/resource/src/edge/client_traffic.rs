@@ -34,7 +34,8 @@ pub struct ClientTrafficPolicy {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub merge_slashes: Option<bool>,
     /// What a path does that a backend could read as that of a protected route: `Reject` or `Allow`.
-    /// Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes.
+    /// Defaults to `Reject`. A MeshGateway that keeps neither escaped nor repeated slashes by default
+    /// guards only the restrictions of edge policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ambiguous_paths: Option<AmbiguousPaths>,
     /// The protocols that `Upgrade` may name, at most 32. Others get 403. Defaults to `websocket`, and on

@@ -1,9 +1,10 @@
 mod authentication;
 mod merging;
+mod readings;
 
 use torii_api_types::explain::{Explanation, GatewayRequest, RequestOutcome};
 use torii_index::{GatewayView, Index, ProxyId};
-use torii_ir::edge::{Guards, PathGuard, header_alias};
+use torii_ir::edge::header_alias;
 use torii_translate::Translator;
 
 use crate::tests::resource;
@@ -341,21 +342,22 @@ fn request_is_kept_unless_another_reading_is_more_protected() {
         (&[], "/shop?/..%2Fa", "forwarded"),
         (&[], "//shop", "404"),
         (&[BODY], "//shop", "404"),
-        (&[limit], "//shop", refused),
-        (&[limit], "/shop%5ca", refused),
-        (&[limit], "/shop//a%2Fb", "forwarded /shop//a%2Fb"),
-        (&[limit], "/shop%3Ba", refused),
-        (&[hidden], "/@a%C3%A9%24", "forwarded /none"),
-        (&[hidden], "/%40a%C3%A9%24", refused),
-        (&[hidden], "/@a%c3%A9%24", refused),
-        (&[hidden], "/@a%C3%A9$", refused),
-        (&[hidden], "/shop/%40a", "forwarded"),
+        (&[limit], "//shop", "404"),
+        (&[other, limit], "//shop", refused),
+        (&[other, limit], "/shop%5ca", refused),
+        (&[other, limit], "/shop//a%2Fb", "forwarded /shop//a%2Fb"),
+        (&[other, limit], "/shop%3Ba", refused),
+        (&[other, hidden], "/@a%C3%A9%24", "forwarded /none"),
+        (&[other, hidden], "/%40a%C3%A9%24", refused),
+        (&[other, hidden], "/@a%c3%A9%24", refused),
+        (&[other, hidden], "/@a%C3%A9$", refused),
+        (&[other, hidden], "/shop/%40a", "forwarded"),
         (&[other], "//shop", "forwarded"),
         (&[other, cors], "//shop", refused),
-        (&[limit, allow], "//shop", "404"),
-        (&[MAINTENANCE], "//shop", refused),
+        (&[other, limit, allow], "//shop", "forwarded"),
+        (&[other, MAINTENANCE], "//shop", refused),
         // The login cannot be enforced without TLS.
-        (&[LOGIN], "//shop", refused),
+        (&[other, LOGIN], "//shop", refused),
         (&[service], "/shop/a/b%2Fc", refused),
         (&[redirect], "//shop", "forwarded /shop "),
         (
@@ -380,36 +382,6 @@ fn request_is_kept_unless_another_reading_is_more_protected() {
             found.starts_with(expected),
             "{policies:?} {request}: {found}"
         );
-    }
-}
-
-#[test]
-fn path_guard_agrees_with_its_expression() {
-    let parts = ["", "/", "..", "%2F", "%5c", ";", "%3B", "%3a", "%3A"];
-    let mut paths = vec!["/".to_owned()];
-    for _ in 0..5 {
-        paths = paths
-            .iter()
-            .flat_map(|path| parts.map(|part| format!("{path}{part}")))
-            .collect();
-    }
-    for guard in (0..3)
-        .map(PathGuard::FirstSegments)
-        .chain([PathGuard::AllSegments])
-    {
-        let guards = Guards {
-            paths: Some(guard),
-            spellings: ["%3a".to_owned(), "*".to_owned()].into(),
-            ..Guards::default()
-        };
-        let expression = crate::pattern::compile(&guards.pattern().unwrap()).unwrap();
-        for path in &paths {
-            assert_eq!(
-                guards.refuses(path),
-                expression.is_match(path.as_bytes()),
-                "{guard:?} {path}"
-            );
-        }
     }
 }
 

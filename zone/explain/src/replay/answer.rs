@@ -11,6 +11,7 @@ use torii_ir::{self as ir, Action};
 use super::lockout::AddressCache;
 use super::{Located, address};
 use crate::action::MatchedRoute;
+use crate::pattern::PatternCache;
 use crate::{Observations, backend_name, evaluate_request, gateway};
 
 /// The policies whose effect on a request depends on something that a sample lacks.
@@ -166,13 +167,17 @@ pub(super) struct SettingsCache {
     hosts: BTreeMap<[usize; 2], Settings>,
     routes: BTreeMap<[usize; 2], Settings>,
     addresses: BTreeMap<usize, AddressCache>,
+    guards: PatternCache,
 }
 
 impl SettingsCache {
     /// Returns the answer to a request that matches `route`, or none of its host's routes.
     pub(super) fn answer(&mut self, located: &Located<'_>, route: Option<&ir::Route>) -> Answer {
-        if let Some(reply) = crate::normalize::reject_ambiguous_path(located.host, &located.headers)
-        {
+        if let Some(reply) = crate::normalize::reject_ambiguous_path(
+            located.host,
+            &located.headers,
+            &mut self.guards,
+        ) {
             return Answer::new(&RequestOutcome::Answered(reply));
         }
         let Some(route) = route else {

@@ -1,14 +1,11 @@
 //! Selects the route of a request whose headers and query are not known.
 
-use std::collections::BTreeMap;
-
-use regex::bytes::Regex;
 use torii_api_types::explain::GatewayRequest;
 use torii_ir::{PathMatch, Route, ValueMatch};
-use torii_resource::re2;
 
 use super::Located;
-use crate::{matching, pattern};
+use crate::matching;
+use crate::pattern::PatternCache;
 
 const HEADER: &str = "header";
 const QUERY: &str = "query parameter";
@@ -74,24 +71,20 @@ type PossibleRoute<'a> = (&'a Route, Vec<String>);
 
 /// Matches routes, and compiles each of their path expressions once.
 #[derive(Debug, Default)]
-pub(super) struct RouteMatcher<'a> {
-    patterns: BTreeMap<&'a str, Option<Regex>>,
+pub(super) struct RouteMatcher {
+    patterns: PatternCache,
 }
 
-impl<'a> RouteMatcher<'a> {
-    pub(super) fn has_path(&mut self, route: &'a Route, path: &str) -> bool {
-        let PathMatch::Regex(text) = &route.matcher.path else {
-            return matching::may_match_path(route, path);
-        };
-        let entry = self.patterns.entry(text);
-        let compiled = entry.or_insert_with(|| pattern::compile(text).ok());
-        compiled
-            .as_ref()
-            .is_some_and(|regex| regex.is_match(re2::latin1(path).as_bytes()))
+impl RouteMatcher {
+    pub(super) fn has_path(&mut self, route: &Route, path: &str) -> bool {
+        match &route.matcher.path {
+            PathMatch::Regex(text) => self.patterns.matches(text, path),
+            _ => matching::may_match_path(route, path),
+        }
     }
 
     /// Returns the conditions of a route that remain open, or `None` if the request does not match.
-    fn open_conditions(
+    fn open_conditions<'a>(
         &mut self,
         route: &'a Route,
         located: &Located<'_>,
@@ -126,7 +119,7 @@ impl<'a> RouteMatcher<'a> {
 
     /// Finds the route that a request matched. `name` only chooses among the routes with open
     /// conditions, because it may be from before an earlier change.
-    pub(super) fn recall(&mut self, located: &Located<'a>, name: &str) -> KnownMatch<'a> {
+    pub(super) fn recall<'a>(&mut self, located: &Located<'a>, name: &str) -> KnownMatch<'a> {
         let mut known = KnownMatch::default();
         for route in located.host.routes.iter() {
             match self.open_conditions(route, located) {
@@ -142,7 +135,7 @@ impl<'a> RouteMatcher<'a> {
     }
 
     /// Returns the first route that the request is known to match, and the earlier ones that it may.
-    pub(super) fn predict(
+    pub(super) fn predict<'a>(
         &mut self,
         located: &Located<'a>,
         known: &KnownMatch<'a>,

@@ -13,11 +13,7 @@ use crate::is_default;
 pub struct Guards {
     /// The paths that get 400 before any route or policy.
     #[serde(skip_serializing_if = "is_default")]
-    pub paths: Option<PathGuard>,
-    /// The other ways to write the characters of protected paths, such as `%40` for `@` or `%c3` for `%C3`.
-    /// A segment that has one is not plain.
-    #[serde(skip_serializing_if = "is_default")]
-    pub spellings: BTreeSet<String>,
+    pub paths: Vec<PathGuard>,
     /// Whether each route removes the headers of [`of_rule`](super::header_alias::of_rule).
     #[serde(skip_serializing_if = "is_default")]
     pub removes_aliases: bool,
@@ -26,17 +22,14 @@ pub struct Guards {
     pub removed_headers: BTreeSet<String>,
 }
 
-/// The segments of a normalized path that must be plain: without `%2F`, `%5C`, `%3B` and `;`, and not empty
-/// unless last. Each guard also refuses a `..` that escaped slashes hide, in any segment.
-///
-/// A greater guard refuses all that a lesser one does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum PathGuard {
-    /// This many, from the start.
-    FirstSegments(u8),
-    /// All of them.
-    AllSegments,
+/// Some paths that a backend could read as those of a protected route. Both expressions are RE2.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct PathGuard {
+    /// Matches the normalized path, without the query.
+    pub pattern: String,
+    /// Matches the paths that pass nevertheless, with their query.
+    #[serde(skip_serializing_if = "is_default")]
+    pub except: Option<String>,
 }
 
 impl PathGuard {
@@ -45,53 +38,5 @@ impl PathGuard {
     /// The status of a refusal.
     pub const STATUS: u16 = 400;
     /// The body of a refusal.
-    pub const REASON: &str = "the path is ambiguous: a backend could read its escapes, // or ; as the path of another route (ClientTrafficPolicy, ambiguousPaths)";
-}
-
-impl Guards {
-    /// Returns whether a normalized path is refused. It must have no query.
-    pub fn refuses(&self, path: &str) -> bool {
-        let count = match self.paths {
-            None => return false,
-            Some(PathGuard::FirstSegments(count)) => usize::from(count),
-            Some(PathGuard::AllSegments) => usize::MAX,
-        };
-        for (index, segment) in path.split_terminator('/').skip(1).enumerate() {
-            let decoded = segment
-                .to_ascii_lowercase()
-                .replace("%2f", "/")
-                .replace("%5c", "/")
-                .replace("%3b", ";");
-            let hides_parent = decoded
-                .split('/')
-                .any(|part| part == ".." || part.starts_with("..;"));
-            let is_ambiguous = segment.is_empty()
-                || decoded.contains(['/', ';'])
-                || self
-                    .spellings
-                    .iter()
-                    .any(|text| segment.contains(text.as_str()));
-            if hides_parent || is_ambiguous && index < count {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Returns the RE2 expression for the paths that are [refused](Self::refuses), if any are.
-    pub fn pattern(&self) -> Option<String> {
-        const HIDDEN_PARENT: &str = r"(?is).*(?:/|%2f|%5c)\.\.(?:(?:/|%2f|%5c|%3b|;).*)?";
-        let skipped = match self.paths? {
-            PathGuard::FirstSegments(0) => return Some(HIDDEN_PARENT.to_owned()),
-            PathGuard::FirstSegments(count) => format!("{{0,{}}}", count - 1),
-            PathGuard::AllSegments => "*".to_owned(),
-        };
-        let mut ambiguous = "%2f|%5c|%3b|;".to_owned();
-        for text in &self.spellings {
-            ambiguous.push_str(&format!("|(?-i:{})", regex_syntax::escape(text)));
-        }
-        Some(format!(
-            "{HIDDEN_PARENT}|(?:/[^/]*){skipped}/(?:/|[^/]*(?:{ambiguous})).*"
-        ))
-    }
+    pub const REASON: &str = "the path is ambiguous: a backend could read its letter case, escapes, // or ; as the path of another route (ClientTrafficPolicy, ambiguousPaths)";
 }

@@ -44,17 +44,22 @@ pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Ite
         let hostnames = endpoint.by_specificity().into_iter();
         hostnames.map(move |(name, condition)| health(table, host, endpoint, name, condition))
     });
-    let refusal = host
-        .guards
-        .pattern()
-        .map(|pattern| ambiguous_path(host, &pattern));
-    challenges.chain(health).chain(refusal).chain(logins)
+    let guards = host.guards.paths.iter();
+    let refusals = guards.map(|guard| ambiguous_path(host, guard));
+    challenges.chain(health).chain(refusals).chain(logins)
 }
 
 /// The expression has no literal start, so each table of a path prefix and each list of a matcher tree
 /// repeats this route.
-fn ambiguous_path(host: &ir::VirtualHost, pattern: &str) -> Route {
-    let path = PathSpecifier::SafeRegex(route_match::regex(pattern));
+fn ambiguous_path(host: &ir::VirtualHost, guard: &PathGuard) -> Route {
+    let path = PathSpecifier::SafeRegex(route_match::regex(&guard.pattern));
+    let mut route = without_policies(host, &host.domain, path);
+    if let (Some(matcher), Some(except)) = (&mut route.r#match, &guard.except) {
+        matcher.headers.push(HeaderMatcher {
+            invert_match: true,
+            ..route_match::header_matcher(":path", &ValueMatch::Regex(except.clone()))
+        });
+    }
     Route {
         name: PathGuard::ROUTE.to_owned(),
         action: Some(Action::DirectResponse(DirectResponseAction {
@@ -62,7 +67,7 @@ fn ambiguous_path(host: &ir::VirtualHost, pattern: &str) -> Route {
             body: wire::inline(&format!("{}\n", PathGuard::REASON)),
             ..DirectResponseAction::default()
         })),
-        ..without_policies(host, &host.domain, path)
+        ..route
     }
 }
 

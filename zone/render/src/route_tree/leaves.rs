@@ -20,6 +20,8 @@ pub(crate) struct TreeRoute {
     pub(crate) key: PathKey,
     /// Whether the route may be in more than one list.
     pub(crate) can_copy: bool,
+    /// How many plain routes a copy of it is worth. At least 1.
+    pub(crate) weight: usize,
 }
 
 /// Ascending indexes of routes, by path prefix. The empty prefix is for all remaining requests.
@@ -39,6 +41,7 @@ pub(crate) fn partition<'a>(
         routes: &routes,
         min_own,
         inherited: Vec::new(),
+        inherited_weight: 0,
         leaves: Leaves::new(),
     };
     let mut rest = builder.place(&sorted, 0);
@@ -54,6 +57,7 @@ struct Builder<'a, 'b> {
     min_own: usize,
     /// The routes with shorter keys that can match paths with the current prefix.
     inherited: Vec<usize>,
+    inherited_weight: usize,
     leaves: Leaves<'a>,
 }
 
@@ -62,7 +66,7 @@ impl Builder<'_, '_> {
     /// Returns the routes that are left for the list of a shorter prefix.
     fn place(&mut self, group: &[usize], depth: usize) -> Vec<usize> {
         let routes = self.routes;
-        if group.len() < self.min_own.max(self.inherited.len()) {
+        if group.len() < self.min_own.max(self.inherited_weight) {
             return group.to_vec();
         }
         let text = |index: usize| routes[index].key.text.as_str();
@@ -79,11 +83,14 @@ impl Builder<'_, '_> {
                 continue;
             }
             let count = self.inherited.len();
+            let weight: usize = shared.clone().map(|index| routes[*index].weight).sum();
             self.inherited.extend(shared);
+            self.inherited_weight += weight;
             indexes.extend(self.place(child, depth + 1));
             self.inherited.truncate(count);
+            self.inherited_weight -= weight;
         }
-        if depth > 0 && indexes.len() >= self.min_own.max(self.inherited.len()) {
+        if depth > 0 && indexes.len() >= self.min_own.max(self.inherited_weight) {
             indexes.extend(&self.inherited);
             indexes.sort_unstable();
             let prefix = &text(group[0])[..depth];

@@ -23,6 +23,7 @@ fn tree_route(path: PathSpecifier) -> TreeRoute {
     TreeRoute {
         key: PathKey::new(&route_match(path)),
         can_copy: true,
+        weight: 1,
     }
 }
 
@@ -73,6 +74,7 @@ proptest! {
         let routes = matchers.iter().map(|(matcher, can_copy)| TreeRoute {
             key: PathKey::new(matcher),
             can_copy: *can_copy,
+            weight: 1,
         });
         let routes: Vec<_> = routes.collect();
         let leaves = partition(&routes, MIN_OWN_ROUTES);

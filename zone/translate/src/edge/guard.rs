@@ -1,62 +1,129 @@
 //! Decides which paths a host refuses, and which headers it removes, so that no other reading of a request
 //! avoids a protected route (decision 052).
-//!
-//! Without `..`, all readings of a path agree up to its first segment that is not plain. They therefore
-//! agree on each exact or prefix match that ends before that segment.
 
-use std::collections::BTreeSet;
+mod readings;
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_ir::edge::{Guards, PathGuard, RequestRules, header_alias};
+use torii_ir::edge::{ClientSettings, DirectResponse, Guards, PathGuard, header_alias};
 use torii_ir::{self as ir, Action, PathMatch, PathRewrite};
+use torii_protection::overlap::{common_segments, covers_path, may_share_path};
 
-/// Bounds the size of a guard's expression.
-const MAX_COUNTED_SEGMENTS: u8 = 16;
-/// The characters that Envoy neither escapes nor unescapes, other than the separators.
-const KEPT_CHARACTERS: &[u8] = b"!$&'()*+,:=@[]";
+use super::path_index::PathIndex;
+use readings::{MAX_SEGMENTS, ProtectedPaths};
+
+/// What a client would avoid if its request went to another route, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Gain {
+    Nothing,
+    /// A redirect, a fixed response or path, an edit of headers, a fault, or CORS rules.
+    Handling,
+    /// A denial, a failure, maintenance mode or a local rate limit.
+    Refusal,
+    /// The restriction of an edge policy.
+    Policy,
+}
+
+/// The guards of one host.
+#[derive(Default)]
+pub(crate) struct HostGuards {
+    pub(crate) guards: Guards,
+    /// The regular expressions whose paths are refused in another letter case, by their matches.
+    expressions: BTreeMap<ir::RouteId, PathMatch>,
+}
 
 /// Returns the guards of a host that has all its routes.
-pub(crate) fn for_host(host: &ir::VirtualHost, rules: &RequestRules<'_>) -> Guards {
-    let mut guards = Guards {
-        removes_aliases: rules.removes_aliases,
-        ..Guards::default()
-    };
-    if !rules.rejects_ambiguous_paths && !rules.removes_aliases {
-        return guards;
-    }
+pub(crate) fn for_host(
+    host: &ir::VirtualHost,
+    client: &ClientSettings,
+    gateway: ir::HttpSettings,
+) -> HostGuards {
+    let rules = client.request_rules(gateway);
     let protected = protected_routes(host);
+    let mut result = HostGuards::default();
     if rules.rejects_ambiguous_paths {
-        let segments = protected.iter().copied().map(segments_read).max();
-        guards.paths = path_guard(host, segments);
-        guards.spellings = other_spellings(&protected);
+        result.guard_paths(host, &protected, Gain::Handling);
+    } else if client.rejects_ambiguous_paths.is_none() {
+        // A MeshGateway answers as in Kuma, which has no edge policies.
+        result.guard_paths(host, &protected, Gain::Policy);
     }
+    let guards = &mut result.guards;
+    guards.removes_aliases = rules.removes_aliases;
     if rules.removes_aliases && !protected.is_empty() {
         let conditions = host.routes.iter().flat_map(|route| &route.matcher.headers);
         guards.removed_headers = header_alias::list(conditions.map(|header| header.name.as_str()));
         // One route's match must not take an ordinary header from the backends of the others.
         guards.removed_headers.retain(|name| name.contains('_'));
     }
-    guards
+    result
 }
 
-fn path_guard(host: &ir::VirtualHost, protected: Option<PathGuard>) -> Option<PathGuard> {
-    let mut depends_on_path = false;
-    for route in &host.routes {
-        let read = segments_read(route);
-        // An authorization service has rules for paths that the gateway does not know. An expression of
-        // an open route can take a request that another reading would leave to a protected one.
-        if !route.rule.policies.external_authorization.is_empty()
-            || protected.is_some() && read == PathGuard::AllSegments
-        {
-            return Some(PathGuard::AllSegments);
+impl HostGuards {
+    /// Returns `routes` with a refusal after each protected regular expression, or `None` if there is none.
+    pub(crate) fn add_refusals(&self, routes: &[Arc<ir::Route>]) -> Option<Vec<Arc<ir::Route>>> {
+        if self.expressions.is_empty() {
+            return None;
         }
-        depends_on_path |= read != PathGuard::FirstSegments(0) || route.rewrite.is_some();
+        let mut all = Vec::new();
+        for route in routes {
+            all.push(route.clone());
+            if self.expressions.get(&route.id) == Some(&route.matcher.path)
+                && let PathMatch::Regex(pattern) = &route.matcher.path
+            {
+                all.push(other_case(route, pattern));
+            }
+        }
+        Some(all)
     }
-    depends_on_path.then_some(protected.unwrap_or(PathGuard::FirstSegments(0)))
+
+    /// Refuses the paths with which a client would gain `least` or more.
+    fn guard_paths(&mut self, host: &ir::VirtualHost, protected: &[usize], least: Gain) {
+        let routes = &host.routes;
+        let mut paths = ProtectedPaths::default();
+        let index =
+            LazyCell::new(|| PathIndex::new(routes.iter().map(|route| &route.matcher.path)));
+        for &position in protected {
+            let route = &routes[position];
+            let path = &route.matcher.path;
+            let (gain, is_whole_path_read) = greatest_gain(route, routes, &index);
+            if gain < least {
+                continue;
+            }
+            let is_strict = gain >= Gain::Refusal;
+            paths.add(path, is_strict);
+            if is_strict && is_whole_path_read {
+                paths.add_subtree(path);
+            }
+            if is_strict && matches!(path, PathMatch::Regex(_)) {
+                self.expressions.insert(route.id.clone(), path.clone());
+            }
+        }
+        // An authorization service has rules for paths that the gateway does not know.
+        if host.policies.external_authorization.is_empty() {
+            for route in routes {
+                if !route.rule.policies.external_authorization.is_empty() {
+                    paths.add_subtree(&route.matcher.path);
+                }
+            }
+        } else {
+            paths.add_subtree(&PathMatch::Prefix(String::new()));
+        }
+        // A hidden `..` can also leave a prefix for paths of the backend that no route has.
+        let limits_paths = |route: &Arc<ir::Route>| {
+            route.rewrite.is_some()
+                || reads_whole_path(route)
+                || route.matcher.path != PathMatch::Prefix(String::new())
+        };
+        if !paths.is_empty() || least < Gain::Policy && routes.iter().any(limits_paths) {
+            self.guards.paths = paths.into_guards();
+        }
+    }
 }
 
-/// Returns the routes that a client could gain something by avoiding.
-fn protected_routes(host: &ir::VirtualHost) -> Vec<&ir::Route> {
+/// Returns the positions of the routes that a client could gain something by avoiding.
+fn protected_routes(host: &ir::VirtualHost) -> Vec<usize> {
     let has_equal_restrictions = host.routes.iter().all(|route| {
         let policies = &route.rule.policies;
         Arc::ptr_eq(policies, &host.policies)
@@ -67,87 +134,137 @@ fn protected_routes(host: &ir::VirtualHost) -> Vec<&ir::Route> {
         .routes
         .windows(2)
         .all(|pair| pair[0].rule.policies.cors == pair[1].rule.policies.cors);
-    let mut protected: Vec<&ir::Route> = Vec::new();
-    for route in &host.routes {
+    let mut protected = Vec::new();
+    for (position, route) in host.routes.iter().enumerate() {
         let is_restricted =
             !has_equal_restrictions && route.rule.policies.restrictions().next().is_some();
-        let hides_path = matches!(route.rewrite, Some(PathRewrite::Full(_)));
-        if is_restricted || !has_equal_cors || hides_path || shields_backend(&route.rule) {
-            protected.push(route);
+        let has_limit = has_maintenance(route) || rate_limit(route).is_some();
+        if is_restricted || !has_equal_cors || has_limit || shields_backend(route) {
+            protected.push(position);
         }
     }
     protected
 }
 
-/// Returns the spellings of the characters in the routes' paths that none of them uses. Envoy compares
-/// these as they are written, while nearly all backends decode them.
-fn other_spellings(routes: &[&ir::Route]) -> BTreeSet<String> {
-    let mut written = BTreeSet::new();
-    for route in routes {
-        let (PathMatch::Exact(path) | PathMatch::Prefix(path)) = &route.matcher.path else {
+/// Returns the most that a client gains by another spelling of a path of `route`, and whether the segments
+/// after its literal start can then decide between the routes.
+fn greatest_gain(route: &ir::Route, routes: &[Arc<ir::Route>], index: &PathIndex) -> (Gain, bool) {
+    let path = &route.matcher.path;
+    let mut near: Vec<usize> = index.below(path).collect();
+    for level in index.above(path) {
+        let first = near.len();
+        near.extend(level);
+        // What leaves a broader route with the same protection is refused for the sake of that route.
+        let mut level = near[first..].iter();
+        if level.any(|other| stands_in(&routes[*other], route)) {
+            break;
+        }
+    }
+    let mut greatest = Gain::Nothing;
+    let mut is_whole_path_read = reads_whole_path(route);
+    for other in near.into_iter().map(|position| &routes[position]) {
+        let other_path = &other.matcher.path;
+        // All readings of a path agree on the segments that it has as written.
+        if !reads_whole_path(other) && !reads_whole_path(route) && covers_path(path, other_path) {
             continue;
-        };
-        for (at, byte) in path.bytes().enumerate() {
-            if KEPT_CHARACTERS.contains(&byte) {
-                written.insert((byte, &path[at..=at]));
-            } else if byte == b'%'
-                && let Some(escape) = path.get(at..at + 3)
-                && let Ok(decoded) = u8::from_str_radix(&escape[1..], 16)
-            {
-                written.insert((decoded, escape));
-            }
+        }
+        let gain = gain(route, other);
+        greatest = greatest.max(gain);
+        is_whole_path_read |=
+            gain >= Gain::Refusal && reads_whole_path(other) && may_share_path(path, other_path);
+        if greatest == Gain::Policy && is_whole_path_read {
+            break;
         }
     }
-    let mut spellings = BTreeSet::new();
-    for &(byte, _) in &written {
-        let high = byte / 16;
-        let low = byte % 16;
-        spellings.extend([
-            format!("%{high:X}{low:X}"),
-            format!("%{high:X}{low:x}"),
-            format!("%{high:x}{low:X}"),
-            format!("%{high:x}{low:x}"),
-        ]);
-        if KEPT_CHARACTERS.contains(&byte) {
-            spellings.insert(char::from(byte).to_string());
-        }
-    }
-    for (_, text) in written {
-        spellings.remove(text);
-    }
-    spellings
+    (greatest, is_whole_path_read)
 }
 
-/// Returns whether a rule keeps requests or headers from a backend by other means than a restriction.
-/// That includes the rule of a restriction that is invalid or lost.
-fn shields_backend(rule: &ir::Rule) -> bool {
-    let Action::Forward(forward) = &rule.action else {
+/// Returns whether `broader` takes all spellings that `route` misses in its own segments, at no gain.
+fn stands_in(broader: &ir::Route, route: &ir::Route) -> bool {
+    let matcher = &broader.matcher;
+    matches!(matcher.path, PathMatch::Prefix(_))
+        && matcher.path != route.matcher.path
+        && covers_path(&matcher.path, &route.matcher.path)
+        && matcher.method.is_none()
+        && matcher.headers.is_empty()
+        && matcher.query.is_empty()
+        && matches!(broader.rule.action, Action::Forward(_))
+        && gain(route, broader) == Gain::Nothing
+}
+
+/// Returns what a request avoids that goes to `other` instead of `route`.
+fn gain(route: &ir::Route, other: &ir::Route) -> Gain {
+    if !matches!(other.rule.action, Action::Forward(_)) || Arc::ptr_eq(&route.rule, &other.rule) {
+        return Gain::Nothing;
+    }
+    let policies = &route.rule.policies;
+    let kept = &other.rule.policies;
+    let action = &route.rule.action;
+    let mut restrictions = policies.restrictions();
+    if restrictions.any(|source| kept.restrictions().all(|other| other != source)) {
+        Gain::Policy
+    } else if action.denies()
+        // It may stand for a restriction that is invalid or lost.
+        || matches!(action, Action::Fail(_))
+        || has_maintenance(route) && !has_maintenance(other)
+        || rate_limit(route).is_some_and(|limit| Some(limit) != rate_limit(other))
+    {
+        Gain::Refusal
+    } else if shields_backend(route) || policies.cors != kept.cors {
+        Gain::Handling
+    } else {
+        Gain::Nothing
+    }
+}
+
+fn has_maintenance(route: &ir::Route) -> bool {
+    let pages = route.rule.policies.error_pages.as_ref();
+    pages.is_some_and(|pages| pages.maintenance.is_some())
+}
+
+fn rate_limit(route: &ir::Route) -> Option<&impl PartialEq> {
+    route.traffic()?.rate_limit.as_ref()
+}
+
+/// Returns whether a route keeps requests, paths or headers from a backend by other means than a policy.
+fn shields_backend(route: &ir::Route) -> bool {
+    let Action::Forward(forward) = &route.rule.action else {
         return true;
     };
-    let pages = rule.policies.error_pages.as_ref();
-    pages.is_some_and(|pages| pages.maintenance.is_some())
-        || forward.traffic.rate_limit.is_some()
+    matches!(route.rewrite, Some(PathRewrite::Full(_)))
         || forward.traffic.fault.is_some()
-        || rule.request != ir::HeaderEdits::default()
+        || route.rule.request != ir::HeaderEdits::default()
         || forward
             .backends
             .iter()
             .any(|backend| backend.edits.is_some() || backend.target == ir::Target::Invalid)
 }
 
-/// Returns the segments of a path that the match and the rewrite of a route depend on.
-fn segments_read(route: &ir::Route) -> PathGuard {
-    let (PathMatch::Exact(path) | PathMatch::Prefix(path)) = &route.matcher.path else {
-        return PathGuard::AllSegments;
-    };
-    let reads_all = matches!(route.rewrite, Some(PathRewrite::Regex { .. }))
-        || route
-            .matcher
-            .headers
-            .iter()
-            .any(|header| header.name == ":path");
-    match u8::try_from(path.matches('/').count()) {
-        Ok(count) if count <= MAX_COUNTED_SEGMENTS && !reads_all => PathGuard::FirstSegments(count),
-        _ => PathGuard::AllSegments,
-    }
+/// Returns whether the match or the rewrite of a route depends on more than the first segments of a path.
+fn reads_whole_path(route: &ir::Route) -> bool {
+    let mut headers = route.matcher.headers.iter();
+    matches!(route.matcher.path, PathMatch::Regex(_))
+        || matches!(route.rewrite, Some(PathRewrite::Regex { .. }))
+        || headers.any(|header| header.name == ":path")
+        || common_segments(&route.matcher.path).matches('/').count() > MAX_SEGMENTS + 1
+}
+
+/// Returns the route that refuses what `pattern` matches only in another letter case. It must follow `route`,
+/// because RE2 cannot subtract one expression from another.
+fn other_case(route: &ir::Route, pattern: &str) -> Arc<ir::Route> {
+    let mut refusal = route.clone();
+    refusal.matcher.path = PathMatch::Regex(format!("(?i){pattern}"));
+    refusal.rewrite = None;
+    refusal.rule = Arc::new(ir::Rule {
+        request: ir::HeaderEdits::default(),
+        response: ir::HeaderEdits::default(),
+        policies: ir::HttpPolicies::none(),
+        action: Action::Respond(Arc::new(DirectResponse {
+            source: route.source.clone(),
+            status: PathGuard::STATUS,
+            content_type: "text/plain".to_owned(),
+            body: format!("{}\n", PathGuard::REASON).into(),
+        })),
+    });
+    Arc::new(refusal)
 }

@@ -48,16 +48,22 @@ struct CachedHost {
     routes: Box<[RouteVersion]>,
     /// Whether the host must be completed even if its routes stay the same.
     is_incomplete: bool,
-    /// Its matches in order of precedence, while the host has the result of [`grpc::split`] instead.
-    unsplit: Option<Vec<Arc<ir::Route>>>,
+    /// Its matches in order of precedence, while the host has another list.
+    sorted: Option<Vec<Arc<ir::Route>>>,
 }
 
 impl CachedHost {
     /// Gives `node` the matches back that the listener caches, so that they can be edited.
-    fn undo_split(&mut self, node: &mut ir::VirtualHost) {
-        if let Some(routes) = self.unsplit.take() {
+    fn restore_routes(&mut self, node: &mut ir::VirtualHost) {
+        if let Some(routes) = self.sorted.take() {
             node.routes = routes;
         }
+    }
+
+    /// Makes `node` serve `routes` until the next edit.
+    fn replace_routes(&mut self, node: &mut ir::VirtualHost, routes: Vec<Arc<ir::Route>>) {
+        let previous = std::mem::replace(&mut node.routes, routes);
+        self.sorted.get_or_insert(previous);
     }
 }
 
@@ -166,7 +172,7 @@ impl TableBuilder<'_> {
         };
         let before = std::mem::replace(&mut host.routes, versions.collect());
         host.is_incomplete = false;
-        host.undo_split(node);
+        host.restore_routes(node);
         let (removed, added) = list_changes(&before, &host.routes);
         remove_routes(node, &removed, listener, self.clusters);
         let mut matches = Vec::new();
@@ -176,7 +182,7 @@ impl TableBuilder<'_> {
         }
         insert_sorted(&mut node.routes, matches);
         if let Some(split) = grpc::split(node) {
-            host.unsplit = Some(std::mem::replace(&mut node.routes, split));
+            host.replace_routes(node, split);
         }
 
         let settings = &listener.settings;
@@ -187,11 +193,6 @@ impl TableBuilder<'_> {
         } else {
             None
         };
-        let rules = settings
-            .edge
-            .client
-            .request_rules(http_settings::translate(self.view));
-        node.guards = edge::guard::for_host(node, &rules);
         let is_drained = self.view.drain.is_some();
         let policy = settings.edge.global_traffic();
         node.health =
@@ -199,6 +200,14 @@ impl TableBuilder<'_> {
         let mut found = warnings::find(node, settings.secure, settings.port, self.name, source);
         edge::report_login_conflicts(node, self.name, &mut found);
         table.warnings.set(domain.into(), found);
+
+        // Last, because the steps above must not take its refusals for routes of users.
+        let http = http_settings::translate(self.view);
+        let guarded = edge::guard::for_host(node, &settings.edge.client, http);
+        if let Some(routes) = guarded.add_refusals(&node.routes) {
+            host.replace_routes(node, routes);
+        }
+        node.guards = guarded.guards;
     }
 
     /// Replaces any host of `domain` with one that has no routes.
@@ -212,7 +221,7 @@ impl TableBuilder<'_> {
                 listener: listener.clone(),
                 routes: Box::default(),
                 is_incomplete: true,
-                unsplit: None,
+                sorted: None,
             };
             table.hosts.insert(domain, host);
         }
@@ -283,7 +292,7 @@ impl CachedTable {
                 && let Some(listener) = self.listeners.get_mut(&host.listener)
                 && let Some(node) = self.nodes.edit(domain)
             {
-                host.undo_split(node);
+                host.restore_routes(node);
                 remove_routes(node, &removed, listener, clusters);
                 host.routes = kept.into();
                 host.is_incomplete = true;

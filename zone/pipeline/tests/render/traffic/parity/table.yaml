@@ -227,7 +227,7 @@ sections:
         expect: {requests: [{send: GET $PATH, headers: ['a_b: c', 'x-real_ip: forged'], status: 200, backend: {'a_b: c': 1, forged: 0}}]}
   - name: A ClientTrafficPolicy passes slashes, underscores and upgrades, but no other spelling of a protected path.
     given:
-      routes: [{}]
+      routes: [{}, {prefix: /}]
       resources:
       - {type: ClientTrafficPolicy, on_gateway: {escapedSlashes: Keep, mergeSlashes: false, upgrades: [foo], headers: {underscores: Allow}}}
       - {type: BodyLimitPolicy, on_route: {maxRequestSize: 1Ki}}

@@ -1,0 +1,120 @@
+//! A path is refused only if another reading of it is more protected.
+
+use super::{run, summary};
+
+const REDIRECT: &str = "filters: [{type: RequestRedirect, requestRedirect: {hostname: b.example}}]";
+const FORWARD: &str = "backendRefs: [{name: shop, port: 80}]";
+const EDIT: &str = "backendRefs: [{name: shop, port: 80}], filters: [{type: RequestHeaderModifier, requestHeaderModifier: {remove: [a]}}]";
+
+/// A path is a prefix unless it starts with `=` or `~`.
+fn route(name: &str, path: &str, action: &str) -> String {
+    let (kind, value) = match path.split_at(1) {
+        ("=", path) => ("Exact", path),
+        ("~", pattern) => ("RegularExpression", pattern),
+        _ => ("PathPrefix", path),
+    };
+    format!(
+        "{{type: HTTPRoute, name: {name}.ns, spec: {{parentRefs: [{{name: edge}}], rules: [{{matches: [{{path: {{type: {kind}, value: '{value}'}}}}], {action}}}]}}}}"
+    )
+}
+
+/// Returns routes for `paths`, and one policy that denies their requests.
+fn protected(paths: &[&str]) -> Vec<String> {
+    let mut documents = Vec::new();
+    let mut targets = Vec::new();
+    for (index, path) in paths.iter().enumerate() {
+        documents.push(route(&format!("r{index}"), path, FORWARD));
+        targets.push(format!("{{kind: HTTPRoute, name: r{index}}}"));
+    }
+    let targets = targets.join(", ");
+    documents.push(format!(
+        "{{type: AuthorizationPolicy, name: nobody.ns, spec: {{targetRefs: [{targets}], sourceIPs: {{deny: [0.0.0.0/0]}}}}}}"
+    ));
+    documents
+}
+
+/// Checks pairs of a path and a status, on a host that also has an open route for all paths.
+#[track_caller]
+fn expect(documents: &[String], pairs: &str) {
+    let site = route("site", "/", FORWARD);
+    let mut all: Vec<&str> = documents.iter().map(String::as_str).collect();
+    all.push(&site);
+    for pair in pairs.split(", ") {
+        let (path, status) = pair.split_once(' ').unwrap();
+        let found = summary(&run(&all, &format!("{path} | from 192.0.2.1")));
+        let expected = if status == "200" { "forwarded" } else { status };
+        assert!(found.starts_with(expected), "{path}: {found}");
+    }
+}
+
+#[test]
+fn other_letter_case_of_protected_path_is_refused() {
+    expect(
+        &protected(&["/admin", "/api/keys"]),
+        "/admin/Users 403, /Admin/users 400, /ADMIN 400, /Admin?/admin 400, /api/Keys/1 400, /API/users 200, /Administrator 200",
+    );
+    expect(
+        &protected(&["=/login"]),
+        "/login?a 403, /Login 400, /login/ 400, /login;a 400, /Login/help 200",
+    );
+    expect(
+        &protected(&[r"~/.*\.php"]),
+        "/a.php 403, /a.PHP 400, /a.PHP?.php 400, /A.html 200",
+    );
+}
+
+#[test]
+fn reading_with_same_protection_is_not_refused() {
+    expect(
+        &protected(&["/admin", "/admin/keys"]),
+        "/admin/KEYS 403, /admin//keys 403, /ADMIN/keys 400",
+    );
+}
+
+#[test]
+fn ambiguous_path_of_another_route_passes() {
+    expect(
+        &protected(&["/-/user"]),
+        "/@scope%2fpkg 200, /a;b//c 200, /-%2Fuser 400, /.;a/-;b/user 400",
+    );
+    expect(
+        &[route("dav", "=/.well-known/caldav", REDIRECT)],
+        "/cool/https%3A%2F%2Fa%2Fb/ws 200, /app/login;a=1 200, /.well-known//caldav 400, /.well-known/CalDAV 200",
+    );
+    expect(
+        &[
+            route("api", "/api", EDIT),
+            route("css", r"~.*\.css", FORWARD),
+        ],
+        "/api/projects/a%2Fb 200, /page;a=1 200, //api 400",
+    );
+}
+
+#[test]
+fn open_expression_makes_all_segments_of_protected_path_count() {
+    let mut documents = protected(&["/admin"]);
+    documents.push(route("css", r"~/admin/.*\.css", FORWARD));
+    expect(
+        &documents,
+        "/admin/a.css 200, /admin/a;b.css 400, /files/a;b 200",
+    );
+}
+
+#[test]
+fn many_protected_paths_are_all_guarded() {
+    let mut documents = Vec::new();
+    for index in 0..200 {
+        let limit = "{type: ExtensionRef, extensionRef: {group: torii.io, kind: BodyLimitPolicy, name: small}}";
+        let action = format!("{FORWARD}, filters: [{limit}]");
+        documents.push(route(
+            &format!("r{index}"),
+            &format!("/team/{index}/admin"),
+            &action,
+        ));
+    }
+    documents.push("{type: BodyLimitPolicy, name: small.ns, spec: {maxRequestSize: 1}}".to_owned());
+    expect(
+        &documents,
+        "/team/0/Admin 400, /team/99/Admin 400, /team/99/admin 200, /team/99/Help 200",
+    );
+}
