@@ -91,6 +91,17 @@ pub fn may_share_path(left: &PathMatch, right: &PathMatch) -> bool {
     left.starts_with(&right) || right.starts_with(&left)
 }
 
+/// Returns whether `outer` matches all paths of `inner`, or `false` if they are too complex to compare.
+/// Adds its cost to `steps`.
+pub fn is_within(inner: &PathMatch, outer: &PathMatch, steps: &mut usize) -> bool {
+    !has_path([inner; 2], &[outer], steps)
+}
+
+/// Returns whether `outer` matches all paths of `inner`, and more. Adds its cost to `steps`.
+pub fn is_narrower(inner: &PathMatch, outer: &PathMatch, steps: &mut usize) -> bool {
+    is_within(inner, outer, steps) && !is_within(outer, inner, steps)
+}
+
 fn is_regex(path: &PathMatch) -> bool {
     matches!(path, PathMatch::Regex(_))
 }

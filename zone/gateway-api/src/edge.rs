@@ -5,6 +5,7 @@
 pub(crate) mod acme;
 mod authentication;
 pub(crate) mod challenges;
+mod check;
 mod client_traffic;
 pub(crate) mod closed;
 pub(crate) mod compile;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use torii_ir::edge::{
-    AddressRule, Authentication, Challenges, Compression, DirectResponse, ErrorPages,
+    AccessCheck, AddressRule, Authentication, Challenges, Compression, DirectResponse, ErrorPages,
     ExternalAuthorization, IdentityRule, KeyLocation, Maintenance, SessionPersistence,
     SharedRateLimit,
 };
@@ -56,6 +57,8 @@ pub struct ResolvedPolicy {
     pub identity_headers: Vec<String>,
     /// See [`torii_ir::HttpPolicies::credential_locations`].
     pub credential_locations: Vec<KeyLocation>,
+    /// Set if it decides who may send a request, even while it cannot be applied.
+    pub check: Option<Arc<AccessCheck>>,
     /// What the policy does, or why it cannot be applied.
     pub content: Result<PolicyContent, PolicyFailure>,
 }

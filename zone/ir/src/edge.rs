@@ -5,6 +5,7 @@ pub mod authority;
 mod client;
 mod guard;
 pub mod header_alias;
+mod protection;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -24,6 +25,7 @@ pub use client::{
     TrustedProxies, Underscores,
 };
 pub use guard::{Guards, PathGuard};
+pub use protection::{AccessCheck, Protection, RuleName};
 
 /// Maximum number of authorization services of one route. Each needs its own filter.
 pub const MAX_AUTHORIZATION_SERVICES: usize = 4;

@@ -12,7 +12,7 @@ use torii_core::hostname::specificity;
 use torii_core::http_match::{self, HttpMatch, MatchRank, ValueMatch};
 use torii_core::{PolicyRank, Stamp};
 
-use crate::edge::{Challenges, DirectResponse, Guards};
+use crate::edge::{Challenges, DirectResponse, Guards, Protection};
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
     AllowedClients, HeaderEdits, HttpPolicies, Percentage, Redirect, ResourceRef, Retry,
@@ -90,7 +90,7 @@ pub struct VirtualHost {
     #[serde(skip)]
     pub common_retry: Option<Arc<Retry>>,
     /// In order of [precedence](Route::precedence), except that a match for only gRPC calls can come
-    /// earlier. The first match wins.
+    /// earlier, and so can a part of a protected match. The first match wins.
     pub routes: Vec<Arc<Route>>,
     /// The response to every request. Set only if there are no routes.
     #[serde(skip_serializing_if = "is_default")]
@@ -146,7 +146,7 @@ impl Serialize for RouteId {
 /// One match and the handling of the requests that it matches.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Route {
-    /// Unique within a virtual host.
+    /// Within a virtual host, only the parts of one match share it.
     pub id: RouteId,
     /// The match in the route resource.
     pub source: Source,
@@ -346,6 +346,9 @@ pub struct Rule {
     /// All edge policies that apply, including those of the virtual host.
     #[serde(flatten)]
     pub policies: Arc<HttpPolicies>,
+    /// `None` if no policy that checks clients reaches the rule.
+    #[serde(skip)]
+    pub protection: Option<Arc<Protection>>,
     /// What happens to the request.
     pub action: Action,
 }
@@ -365,6 +368,19 @@ pub enum Action {
 }
 
 impl Action {
+    /// Returns the clusters of the backends and mirrors.
+    pub fn clusters(&self) -> impl Iterator<Item = &Arc<str>> {
+        let forward = match self {
+            Self::Forward(forward) => Some(forward),
+            Self::Redirect(_) | Self::Respond(_) | Self::Fail(_) => None,
+        };
+        let targets = forward.into_iter().flat_map(|forward| {
+            let backends = forward.backends.iter().map(|backend| &backend.target);
+            backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
+        });
+        targets.filter_map(Target::valid_cluster)
+    }
+
     /// Returns whether it is a direct response with a status from 400 to 499.
     pub fn denies(&self) -> bool {
         matches!(self, Self::Respond(response) if (400..500).contains(&response.status))

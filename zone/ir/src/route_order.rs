@@ -20,6 +20,8 @@ pub struct RouteOrder {
     pub created: i64,
     /// `NAMESPACE/NAME`.
     pub name: Arc<str>,
+    /// The name of the rule. It does not affect the order.
+    pub rule: Option<Arc<str>>,
 }
 
 impl RouteOrder {

@@ -12,6 +12,7 @@ pub(crate) mod health;
 pub(crate) mod kuma;
 pub(crate) mod needs;
 mod path_index;
+pub(crate) mod precedence;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,7 +24,7 @@ use torii_gateway_api::edge::{
     ResolvedClientTraffic,
 };
 use torii_index::GatewayGroupView;
-use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
+use torii_ir::edge::{AccessCheck, AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
 use torii_resource::edge::Exemptions;
 use torii_resource::hostname::covers;
@@ -172,6 +173,12 @@ impl ListenerCombination {
         &self.combination.needed
     }
 
+    /// Returns the checks that each rule of the listener makes or is freed from.
+    pub(crate) fn checks(&self) -> &[Arc<AccessCheck>] {
+        let protection = self.combination.protection.as_ref();
+        protection.map_or(&[], |protection| &protection.checks)
+    }
+
     /// Reports the policies that have no effect on the listener.
     pub(crate) fn report(&self, table: &str, report: &mut Diagnostics) {
         self.combination.report(table, report);
@@ -193,6 +200,7 @@ fn apply(
     }
     let mut rule = ir::Rule::clone(&route.rule);
     rule.policies = combination.policies.clone();
+    rule.protection = combination.protection.clone();
     let is_grpc = matches!(&rule.action, Action::Forward(to) if to.grpc || to.backends.iter().all(|backend| is_grpc(backend.target.cluster())));
     let leads_to_https = matches!(&rule.action, Action::Redirect(to) if to.scheme.as_deref() == Some("https"))
         && combination.response.is_none();
@@ -217,6 +225,9 @@ fn apply(
             "{} cannot be enforced: {}",
             first.source.resource, first.message
         );
+        if let Some(protection) = &mut rule.protection {
+            Arc::make_mut(protection).withheld_clusters = rule.action.clusters().cloned().collect();
+        }
         rule.action = Action::Fail(ir::FailedRule {
             status: 500,
             reason,

@@ -38,7 +38,8 @@ pub struct AuthenticationPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    /// The routes of the targeted gateways and listeners that the policy does not apply to, and those that
+    /// may serve the requests of a targeted route without it. At most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_routes: Vec<ExemptRoute>,
     /// Requires a JSON Web Token, by default in the header `Authorization: Bearer`.
@@ -196,7 +197,7 @@ pub struct BasicAuthentication {
 
 impl AuthenticationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_exempt_routes(&self.exempt_routes, checker);
         checker.exactly_one(&[
             ("jwt", self.jwt.is_some()),
             ("oidc", self.oidc.is_some()),

@@ -18,7 +18,8 @@ pub struct AuthorizationPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// The routes of the targeted gateways and listeners that the policy does not apply to. At most 64.
+    /// The routes of the targeted gateways and listeners that the policy does not apply to, and those that
+    /// may serve the requests of a targeted route without it. At most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_routes: Vec<ExemptRoute>,
     /// Restricts the client's address. The only field that also applies to TCP and TLS routes.
@@ -226,7 +227,7 @@ impl ExternalAuthFilter {
 
 impl AuthorizationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_exempt_routes(&self.exempt_routes, checker);
         let is_empty = self.source_ips.is_none() && self.allow.is_none() && self.external.is_none();
         checker.reject_if(
             is_empty,

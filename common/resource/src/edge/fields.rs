@@ -217,6 +217,16 @@ impl PolicyFields {
         self.0.get(name)
     }
 
+    /// Returns a digest that two policies share if they have the same restrictions.
+    pub fn restriction_digest(&self) -> [u8; 32] {
+        let mut hasher = blake3::Hasher::new();
+        for field in self.0.values().filter(|field| field.role == Restriction) {
+            let text = serde_json::json!([&*field.namespace, field.values]).to_string();
+            hasher.update(text.as_bytes());
+        }
+        hasher.finalize().into()
+    }
+
     /// Returns the greatest role of the fields.
     pub fn role(&self) -> FieldRole {
         let roles = self.0.values().map(|field| field.role);

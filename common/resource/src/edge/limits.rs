@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::authentication::check_claim;
-use super::target::{ExemptRoute, check_exempt_routes};
+use super::target::{ExemptRoute, check_exempt_routes_of_gateway};
 use super::values::size;
 use super::{FailureAction, TargetReference};
 use crate::json_kind::{GoDuration, IntOrString};
@@ -66,7 +66,7 @@ pub enum LimitMode {
 
 impl RateLimitPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_exempt_routes_of_gateway(&self.exempt_routes, &self.target_refs, checker);
         checker.positive("requests", Some(self.requests));
         checker.reject_if(
             self.interval.is_none(),
@@ -109,7 +109,7 @@ pub struct BodyLimitPolicy {
 
 impl BodyLimitPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_exempt_routes_of_gateway(&self.exempt_routes, &self.target_refs, checker);
         let limit = self.max_request_size.as_ref();
         checker.required(
             "maxRequestSize",

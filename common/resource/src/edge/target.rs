@@ -233,7 +233,7 @@ pub fn filter_references(route: &Resource) -> BTreeSet<ResourceKey> {
     keys.collect()
 }
 
-/// A route that the policy of a gateway leaves out.
+/// A route that a policy leaves out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ExemptRoute {
@@ -285,16 +285,21 @@ impl Exemptions {
     }
 }
 
-pub(super) fn check_exempt_routes(
+/// Checks the `exemptRoutes` of a limit, which have no effect on a route's policy.
+pub(super) fn check_exempt_routes_of_gateway(
     routes: &[ExemptRoute],
     targets: &[TargetReference],
     checker: &mut FieldChecker<'_>,
 ) {
-    let reason = format_args!("must have at most {MAX_EXEMPT_ROUTES} entries");
-    checker.reject_if(routes.len() > MAX_EXEMPT_ROUTES, "exemptRoutes", reason);
     let has_gateway = targets.iter().any(|target| !target.kind.ends_with("Route"));
     let reason = "needs a Gateway, ListenerSet or MeshGateway in targetRefs";
     checker.reject_if(!routes.is_empty() && !has_gateway, "exemptRoutes", reason);
+    check_exempt_routes(routes, checker);
+}
+
+pub(super) fn check_exempt_routes(routes: &[ExemptRoute], checker: &mut FieldChecker<'_>) {
+    let reason = format_args!("must have at most {MAX_EXEMPT_ROUTES} entries");
+    checker.reject_if(routes.len() > MAX_EXEMPT_ROUTES, "exemptRoutes", reason);
     checker.each("exemptRoutes", routes, |route, checker| {
         let kinds = TargetScope::Routes.kinds();
         if !kinds.contains(&&*route.kind) {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
+mod precedence;
 mod zone;
 
 use rand::SeedableRng as _;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use torii_api_types::explain::{GatewayRequest, RequestOutcome};
-use torii_index::{Index, ProxyId};
+use torii_api_types::explain::{Explanation, GatewayRequest, RequestOutcome};
+use torii_index::{GatewayView, Index, ProxyId};
+use torii_ir::Diagnostic;
 use torii_protection::{Decision, ProtectionIndex, WriteContext, decide};
 use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, ResourceKey, Revision, Stamp};
+use torii_translate::Translator;
 
 pub(crate) const APIS: [&str; 3] = ["HTTPRoute", "MeshGatewayRoute", "MeshHTTPRoute"];
 
@@ -18,6 +20,7 @@ pub(crate) struct Zone {
     resources: BTreeMap<ResourceKey, Arc<Resource>>,
     index: Index,
     protection: ProtectionIndex,
+    translator: Translator,
     pub(crate) now: i64,
     pub(crate) is_confirmed: bool,
     pub(crate) history: Vec<String>,
@@ -30,6 +33,7 @@ impl Zone {
             resources: BTreeMap::new(),
             index: Index::new("").with_placeholders(),
             protection: ProtectionIndex::new(&Mode::Zone(String::new())),
+            translator: Translator::default(),
             now: 0,
             is_confirmed: false,
             history: vec![api.to_owned()],
@@ -128,16 +132,67 @@ impl Zone {
         self.index.apply(all);
     }
 
-    /// Returns the status that a stranger gets for `HOST/PATH` or a URL, or 0 for a closed connection.
-    pub(crate) fn status(&mut self, url: &str) -> u16 {
+    fn view(&mut self) -> GatewayView {
+        let proxy = ProxyId {
+            mesh: "default".to_owned(),
+            name: "gw".to_owned(),
+        };
+        self.index.view(&proxy).unwrap()
+    }
+
+    fn explain(&mut self, url: &str) -> Explanation {
         let scheme = if url.contains("://") { "" } else { "http://" };
         let mut request = GatewayRequest::get(&format!("{scheme}{url}")).unwrap();
         request.client_ip = Some([203, 0, 113, 1].into());
-        let view = self.index.view(&ProxyId {
-            mesh: "default".to_owned(),
-            name: "gw".to_owned(),
-        });
-        match torii_explain::explain(&view.unwrap(), &request).outcome {
+        torii_explain::explain(&self.view(), &request)
+    }
+
+    /// Returns the route that forwards a stranger's request, and the path that the backend gets.
+    pub(crate) fn delivery(&mut self, url: &str) -> Option<(String, String)> {
+        let explanation = self.explain(url);
+        let RequestOutcome::Forwarded(to) = explanation.outcome else {
+            return None;
+        };
+        Some((
+            format!("{:?}", explanation.route.chosen?),
+            to.path,
+        ))
+    }
+
+    /// Returns the errors and warnings of the gateway, each as `SEVERITY KIND NAME: REASON`. The translator
+    /// that has followed earlier calls must agree with a new one.
+    pub(crate) fn problems(&mut self) -> Vec<String> {
+        let group = self.view().group;
+        let [incremental, fresh] =
+            [&mut self.translator, &mut Translator::default()].map(|translator| {
+                let translation = translator.translate(&group);
+                [translation.errors, translation.notes].concat()
+            });
+        assert_eq!(incremental, fresh, "{:#?}", self.history);
+        let describe = |found: Diagnostic| {
+            let resource = &found.resource;
+            format!(
+                "{:?} {} {}: {}",
+                found.severity, resource.kind, resource.name, found.reason
+            )
+        };
+        fresh.into_iter().map(describe).collect()
+    }
+
+    /// Checks that one of the [problems](Self::problems) starts with `subject` and has `text`.
+    #[track_caller]
+    pub(crate) fn expect_problem(&mut self, subject: &str, text: &str) {
+        let problems = self.problems();
+        let mut lines = problems.iter();
+        assert!(
+            lines.any(|line| line.starts_with(subject) && line.contains(text)),
+            "{problems:#?}"
+        );
+    }
+
+    /// Returns the status that a stranger gets for `HOST/PATH` or a URL, or 0 for a closed connection.
+    pub(crate) fn status(&mut self, url: &str) -> u16 {
+        match self.explain(url).outcome {
             RequestOutcome::Answered(reply) => reply.status,
             RequestOutcome::Forwarded(_) | RequestOutcome::Connected { .. } => 200,
             _ => 0,

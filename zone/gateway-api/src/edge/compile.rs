@@ -18,7 +18,7 @@ use torii_resource::gateway_api::{CorsFilter, NamespacedName, SourceMeta};
 use torii_resource::json_kind::{GoDuration, IntOrString};
 
 use super::table::CheckedEdgePolicy;
-use super::{ClosedRequests, GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy};
+use super::{ClosedRequests, GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy, check};
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 use authorization::{authorization, external};
 
@@ -77,6 +77,8 @@ pub(crate) fn policy(
         Ok(spec) => Exemptions::of(spec, &meta.name.namespace),
         Err(_) => Exemptions::default(),
     };
+    let fields = PolicyFields::of(resource);
+    let check = check::of_policy(&reader.source, spec.as_ref().ok(), &fields, &exemptions);
     let mut content = spec.and_then(|spec| reader.content(spec));
     let mut failure = content.as_ref().err().cloned();
     if let Some(cause) = reader.reader.objects.budgets.policy_rejection(&meta.key) {
@@ -87,7 +89,8 @@ pub(crate) fn policy(
     let resolved = ResolvedPolicy {
         source: reader.source,
         kind,
-        fields: PolicyFields::of(resource),
+        fields,
+        check,
         precedence: meta.precedence(),
         is_overridable,
         exemptions,
@@ -121,6 +124,7 @@ pub(crate) fn filter(
         external: Some(external(service, source.clone(), false)),
     };
     Arc::new(ResolvedPolicy {
+        check: Some(check::of_filter(&source, service, route)),
         source,
         kind: "AuthorizationPolicy",
         fields: PolicyFields::default(),

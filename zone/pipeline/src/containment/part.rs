@@ -282,6 +282,7 @@ fn failing_rule() -> Arc<ir::Rule> {
         request: ir::HeaderEdits::default(),
         response: ir::HeaderEdits::default(),
         policies: HttpPolicies::none(),
+        protection: None,
         action: Action::Fail(ir::FailedRule {
             status: 500,
             reason: "Envoy rejected its configuration".to_owned(),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_ir::{self as ir, Action, Target};
+use torii_ir::{self as ir, Action};
 
 use crate::gateway::action::HostContext;
 use crate::gateway::route;
@@ -227,15 +227,6 @@ fn may_stay_in_mesh(route: &ir::Route) -> bool {
 
 /// Returns the clusters of a route's backends, mirrors and policies.
 pub(crate) fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
-    let forward = match &route.rule.action {
-        Action::Forward(forward) => Some(forward),
-        Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,
-    };
-    let targets = forward.into_iter().flat_map(|forward| {
-        let backends = forward.backends.iter().map(|backend| &backend.target);
-        backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
-    });
-    targets
-        .filter_map(Target::valid_cluster)
-        .chain(route.rule.policies.clusters())
+    let rule = &route.rule;
+    rule.action.clusters().chain(rule.policies.clusters())
 }

@@ -60,6 +60,7 @@ pub(super) fn routes(attached: &[AttachedPolicy], domain: &str) -> Vec<Arc<ir::R
                 request: ir::HeaderEdits::default(),
                 response: ir::HeaderEdits::default(),
                 policies: ir::HttpPolicies::none(),
+                protection: None,
                 action: ir::Action::Fail(ir::FailedRule {
                     status: 500,
                     reason,
@@ -88,6 +89,7 @@ fn tie_break(requests: &Requests, source: &Source) -> Option<TieBreak> {
         grpc,
         created: i64::MIN,
         name: name.into(),
+        rule: None,
     }))
 }
 

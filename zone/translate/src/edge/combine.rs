@@ -3,6 +3,7 @@
 //! [`MergedPolicies`] selects the policy of each field. A listener's limit by identity skips the rules that
 //! are exempt from authentication.
 
+mod protection;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -14,7 +15,7 @@ use torii_gateway_api::edge::{
 };
 use torii_ir::edge::{
     Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule,
-    LimitKey, MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit,
+    LimitKey, MAX_AUTHORIZATION_SERVICES, Protection, SessionPersistence, SharedRateLimit,
 };
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
 use torii_resource::edge::ZoneList;
@@ -29,6 +30,7 @@ pub(super) const LOGIN_NEEDS_HTTPS: &str = "a login needs HTTPS: attach the rout
 pub(super) struct Combination {
     /// If there are `faults`, it has nothing that needs credentials.
     pub(super) policies: Arc<HttpPolicies>,
+    pub(super) protection: Option<Arc<Protection>>,
     pub(super) response: Option<Arc<DirectResponse>>,
     pub(super) rewrite: Option<PathRewrite>,
     pub(super) session: Option<SessionPersistence>,
@@ -84,6 +86,7 @@ impl Combination {
         attached.retain(|entry| !rule.exempt.contains(entry));
         let merged = MergedPolicies::new(attached);
         result.add_lost_fields(&merged);
+        result.protection = protection::of(&merged, &rule.exempt);
         // A chain has the origins of its own settings.
         policies.origins = merged
             .origins(|kind| ![ResolvedClientTraffic::KIND, GlobalTraffic::KIND].contains(&kind));
@@ -143,6 +146,7 @@ impl Combination {
     /// Returns whether the policies leave a rule as it is.
     pub(super) fn is_empty(&self) -> bool {
         Arc::ptr_eq(&self.policies, &HttpPolicies::none())
+            && self.protection.is_none()
             && self.response.is_none()
             && self.session.is_none()
             && self.faults.is_empty()

@@ -259,6 +259,7 @@ fn other_case(route: &ir::Route, pattern: &str) -> Arc<ir::Route> {
         request: ir::HeaderEdits::default(),
         response: ir::HeaderEdits::default(),
         policies: ir::HttpPolicies::none(),
+        protection: None,
         action: Action::Respond(Arc::new(DirectResponse {
             source: route.source.clone(),
             status: PathGuard::STATUS,

@@ -150,6 +150,7 @@ pub(crate) fn translate<'a>(
             request: parsed.request,
             response: parsed.response,
             policies: ir::HttpPolicies::none(),
+            protection: None,
             action,
         });
         routes.extend(parsed.matches.into_iter().map(|(j, matcher)| {

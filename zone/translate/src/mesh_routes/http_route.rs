@@ -74,6 +74,7 @@ pub(crate) fn translate<'a>(
         request: filters.request.clone(),
         response: filters.response.clone(),
         policies: ir::HttpPolicies::none(),
+        protection: None,
         action,
     });
     // As in Kuma, only sidecars keep the final slash when the path equals the prefix.

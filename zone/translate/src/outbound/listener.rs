@@ -270,6 +270,7 @@ fn routes(
             request: HeaderEdits::default(),
             response: HeaderEdits::default(),
             policies: ir::HttpPolicies::none(),
+            protection: None,
             action: ir::Action::Forward(forward),
         };
         let last = routes.iter().map(|route| route.id.rule + 1).max();

@@ -52,6 +52,7 @@ pub(crate) fn without_backends(
         request,
         response,
         policies: ir::HttpPolicies::none(),
+        protection: None,
         action: redirect.map_or_else(fail, ir::Action::Redirect),
     })
 }

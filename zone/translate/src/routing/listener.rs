@@ -53,7 +53,7 @@ impl RouteVersion {
 pub(super) struct CachedListener {
     pub(super) settings: TableListener,
     faults: Vec<ir::FaultInjection>,
-    edge: ListenerCombination,
+    pub(super) edge: ListenerCombination,
     routes: BTreeMap<RouteVersion, CachedRoute>,
     /// The edge policies of routes that need more than the listener's do.
     needed: BTreeMap<RouteVersion, Vec<AttachedPolicy>>,

@@ -193,17 +193,24 @@ impl TableBuilder<'_> {
         } else {
             None
         };
+        // These three read each match once, so they come before the steps that add routes.
+        let http = http_settings::translate(self.view);
+        let guarded = edge::guard::for_host(node, &settings.edge.client, http);
+        let mut protected = edge::precedence::protect(node, listener.edge.checks(), self.name);
+        let mut found = std::mem::take(&mut protected.report);
+        let advanced = protected.advanced();
+        warnings::find(node, &advanced, settings, self.name, source, &mut found);
+        edge::report_login_conflicts(node, self.name, &mut found);
+        table.warnings.set(domain.into(), found);
+
+        if let Some(routes) = protected.add_parts(&node.routes) {
+            host.replace_routes(node, routes);
+        }
         let is_drained = self.view.drain.is_some();
         let policy = settings.edge.global_traffic();
         node.health =
             policy.map(|policy| Arc::new(edge::health::endpoint(policy, is_drained, node)));
-        let mut found = warnings::find(node, settings.secure, settings.port, self.name, source);
-        edge::report_login_conflicts(node, self.name, &mut found);
-        table.warnings.set(domain.into(), found);
-
-        // Last, because the steps above must not take its refusals for routes of users.
-        let http = http_settings::translate(self.view);
-        let guarded = edge::guard::for_host(node, &settings.edge.client, http);
+        // Last, because the health endpoint must not take a refusal for the route of a path.
         if let Some(routes) = guarded.add_refusals(&node.routes) {
             host.replace_routes(node, routes);
         }

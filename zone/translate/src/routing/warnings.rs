@@ -10,7 +10,7 @@ use torii_ir::{
 use torii_resource::{edge, http_match};
 use torii_status_proto::status::v1::Severity;
 
-use super::{RouteSource, grpc};
+use super::{RouteSource, TableListener, grpc};
 
 /// Why the traffic of a rule fails if [`report_zero_weights`] applies to it.
 pub(crate) const ZERO_WEIGHTS: &str = "all backends of the rule have weight 0";
@@ -46,21 +46,25 @@ pub(super) fn report_unsatisfiable(matches: &[ir::Route], table: &str, report: &
     }
 }
 
-/// Returns warnings for shadowed matches and for the first redirect loop of each route resource.
-/// `secure` and `port` describe the listener, and `table` is the name of the route table.
+/// Warns about shadowed matches and about the first redirect loop of each route resource. The `advanced`
+/// matches get requests in spite of their order. `table` is the name of the route table.
 pub(super) fn find<R>(
     host: &ir::VirtualHost,
-    secure: bool,
-    port: u32,
+    advanced: &BTreeSet<&ir::RouteId>,
+    listener: &TableListener,
     table: &str,
     source: &impl RouteSource<R>,
-) -> Diagnostics {
-    let shadowed = ir::shadowed_routes(&host.domain, &host.routes);
+    report: &mut Diagnostics,
+) {
+    let mut shadowed = ir::shadowed_routes(&host.domain, &host.routes);
+    shadowed.retain(|(route, _)| !advanced.contains(&route.id));
     // A shadowed redirect never runs, so it cannot loop.
     let shadowed_ids: BTreeSet<_> = shadowed.iter().map(|(route, _)| &route.id).collect();
     let mut loops = BTreeMap::new();
     for route in &host.routes {
-        if is_loop(route, &host.domain, secure, port) && !shadowed_ids.contains(&route.id) {
+        if is_loop(route, &host.domain, listener.secure, listener.port)
+            && !shadowed_ids.contains(&route.id)
+        {
             loops.entry(&route.id.resource).or_insert(&**route);
         }
     }
@@ -69,7 +73,6 @@ pub(super) fn find<R>(
     let loops = loops
         .into_values()
         .map(|route| (route, source.redirect_loop_warning()));
-    let mut report = Diagnostics::default();
     let is_closed = |route: &ir::Route| edge::is_restriction(route.id.resource.kind);
     let closed: Vec<_> = host
         .routes
@@ -112,7 +115,6 @@ pub(super) fn find<R>(
             }
         }
     }
-    report
 }
 
 /// Returns whether a route of the virtual host `domain` redirects a request to its own URL.

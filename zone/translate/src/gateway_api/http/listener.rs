@@ -308,6 +308,7 @@ fn matches(route: &ResolvedRoute, rules: &[Arc<ir::Rule>], hostname: &Arc<str>) 
                     grpc: (route.kind == RouteKind::Grpc).then_some(found.grpc_lengths),
                     created: route.created,
                     name: name.clone(),
+                    rule: resolved.name.as_deref().map(Arc::from),
                 }),
                 matcher: found.matcher.clone(),
                 rewrite: resolved.path.clone(),

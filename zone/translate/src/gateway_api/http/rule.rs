@@ -68,6 +68,7 @@ pub(super) fn translate(
             request: rule.request.clone(),
             response: rule.response.clone(),
             policies: ir::HttpPolicies::none(),
+            protection: None,
             action: match &rule.redirect {
                 Some(spec) => Action::Redirect(redirect(spec, listener)),
                 None => Action::Fail(failure(rule, grpc)),
@@ -105,6 +106,7 @@ pub(super) fn translate(
                     ..ir::HttpPolicies::default()
                 })
             }),
+        protection: None,
         action: Action::Forward(ir::Forward {
             backends: merge(backends),
             mirrors: mirrors.collect(),

@@ -1,0 +1,226 @@
+//! A protected rule keeps its requests in every stored state (decision 058).
+
+use serde_json::{Value, json};
+
+use crate::zone::{APIS, Zone};
+
+/// Returns an HTTPRoute with one rule, which forwards to `app` unless `rule` says otherwise.
+pub(crate) fn route(name: &str, hostnames: &[&str], mut rule: Value) -> String {
+    if rule["backendRefs"].is_null() {
+        rule["backendRefs"] = json!([{"name": "app", "namespace": "ns", "port": 80}]);
+    }
+    let name = if name.contains('.') {
+        name.to_owned()
+    } else {
+        format!("{name}.ns")
+    };
+    let parents = json!([{"name": "edge", "namespace": "ns"}]);
+    json!({"type": "HTTPRoute", "name": name, "spec": {"parentRefs": parents, "hostnames": hostnames, "rules": [rule]}})
+        .to_string()
+}
+
+pub(crate) fn prefix(path: &str) -> Value {
+    json!([{"path": {"type": "PathPrefix", "value": path}}])
+}
+
+/// Returns a policy that admits the stranger of [`Zone::status`], and differs from those of `policy`.
+fn customers(target: &str) -> String {
+    format!(
+        "{{type: AuthorizationPolicy, name: customers.ns, spec: {{targetRefs: [{{kind: HTTPRoute, name: {target}}}], sourceIPs: {{allow: [203.0.113.0/24]}}}}}}"
+    )
+}
+
+/// Checks the same state after writing `documents` in each rotation of their order, and in reverse.
+#[track_caller]
+fn expect_in_any_order(api: &'static str, documents: &[&str], pairs: &str) {
+    let mut documents = documents.to_vec();
+    for turn in 0..2 * documents.len() {
+        let mut zone = Zone::new(api);
+        for document in &documents {
+            zone.write(document);
+        }
+        zone.expect(pairs);
+        documents.rotate_left(1);
+        if turn + 1 == documents.len() {
+            documents.reverse();
+        }
+    }
+}
+
+#[test]
+fn hostname_or_expression_does_not_take_protected_requests() {
+    let admin = ["route admin * /admin", "policy staff admin"];
+    for (other, pairs) in [
+        ("route app a.com /", "a.com/admin/x 403, a.com/x 200"),
+        ("route app *.com /admin", "a.com/admin 403"),
+        (
+            r"route app * ~.*\.php",
+            "a.com/admin/x.php 403, a.com/admin/x.php?a 403, a.com/x.php?/admin 200",
+        ),
+        ("route app a.com /admin/help", "a.com/admin/help 200"),
+        (r"route app * ~/admin/.*\.css", "a.com/admin/a.css 200"),
+    ] {
+        expect_in_any_order("HTTPRoute", &[admin[0], admin[1], other], pairs);
+    }
+    expect_in_any_order(
+        "HTTPRoute",
+        &[
+            "route admin * ~.*/admin(/.*|$)",
+            admin[1],
+            r"route app * ~/[a-z]+/[a-z]+/?[a-z.]*",
+        ],
+        "a.com/x/admin 403, a.com/x/admin?a 403, a.com/x/help 200",
+    );
+}
+
+#[test]
+fn prefix_of_kuma_does_not_take_requests_of_protected_expression() {
+    for api in APIS {
+        let documents = [
+            "route app a.com /",
+            "route admin a.com ~/admin(/.*)?",
+            "policy staff admin",
+        ];
+        expect_in_any_order(api, &documents, "a.com/admin/x 403, a.com/ 200");
+    }
+}
+
+#[test]
+fn weaker_credentials_do_not_open_protected_path() {
+    let admin = ["route admin * /admin", "policy staff admin"];
+    let policy = customers("app");
+    let documents = [admin[0], admin[1], "route app a.com /", &policy];
+    expect_in_any_order("HTTPRoute", &documents, "a.com/admin 403, a.com/ 200");
+
+    // Neither path is narrower, so neither rule may serve what both match.
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&format!(
+        r"{}; {}; route app * ~.*\.json; {policy}",
+        admin[0], admin[1]
+    ));
+    zone.expect("a.com/admin/x.json 500, a.com/admin/x 403, a.com/x.json 200");
+    zone.expect_problem(
+        "Error HTTPRoute app.ns",
+        "only that rule has AuthorizationPolicy staff.ns",
+    );
+    zone.write("route site a.com /");
+    zone.expect("a.com/admin/x.json 500, a.com/admin/x 403, a.com/x.json 200, a.com/ 200");
+}
+
+#[test]
+fn filters_protect_like_policies() {
+    let denial = "{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {status: 403}}}";
+    let filter = json!({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "HTTPRouteFilter", "name": "deny"}});
+    let denying = |path| {
+        route(
+            "admin",
+            &[],
+            json!({"matches": prefix(path), "filters": [filter], "backendRefs": []}),
+        )
+    };
+    let app = "route app a.com /";
+    expect_in_any_order(
+        "HTTPRoute",
+        &[denial, &denying("/admin"), app],
+        "a.com/admin 403, a.com/ 200",
+    );
+    expect_in_any_order(
+        "HTTPRoute",
+        &[denial, &denying("/"), app],
+        "b.com/ 403, a.com/ 200",
+    );
+
+    let service =
+        json!({"protocol": "HTTP", "backendRef": {"name": "app", "port": 80}, "http": {}});
+    let filter = json!({"type": "ExternalAuth", "externalAuth": service});
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&route(
+        "admin",
+        &[],
+        json!({"matches": prefix("/admin"), "filters": [filter]}),
+    ));
+    zone.write(app);
+    assert!(zone.delivery("a.com/admin").unwrap().0.contains("admin"));
+}
+
+#[test]
+fn part_of_protected_rule_keeps_its_rewrite() {
+    for (replacement, expected) in [("/", "/x.php"), ("/staff", "/staff/x.php")] {
+        let rewrite = json!({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": replacement}}});
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&route(
+            "admin",
+            &[],
+            json!({"matches": prefix("/admin"), "filters": [rewrite]}),
+        ));
+        zone.write(&format!(r"{}; route app * ~.*\.php", customers("admin")));
+        let (rule, path) = zone.delivery("a.com/admin/x.php").unwrap();
+        assert!(rule.contains("admin") && path == expected, "{rule} {path}");
+    }
+}
+
+#[test]
+fn rule_with_same_path_needs_exemption() {
+    let preflight = route(
+        "open",
+        &[],
+        json!({"matches": [{"path": {"value": "/admin"}, "method": "GET"}]}),
+    );
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&format!(
+        "route admin * /admin; policy staff admin; {preflight}"
+    ));
+    zone.expect("a.com/admin 403");
+    zone.expect_problem(
+        "Warning HTTPRoute open.ns",
+        "list it in the policy's exemptRoutes",
+    );
+    zone.write("policy staff admin open");
+    zone.expect("a.com/admin 200");
+    assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn route_to_another_backend_keeps_its_precedence() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: BackendService, name: blog.ns, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");
+    zone.write("route admin * /admin; policy staff admin");
+    zone.write(&route(
+        "blog",
+        &["b.com"],
+        json!({"backendRefs": [{"name": "blog", "port": 80}]}),
+    ));
+    zone.expect("b.com/admin 200, a.com/admin 403");
+}
+
+#[test]
+fn invalid_policy_keeps_its_requests_closed() {
+    let invalid = "{type: AuthorizationPolicy, name: staff.ns, spec: {targetRefs: [{kind: HTTPRoute, name: admin}], sourceIPs: {allow: [nonsense]}}}";
+    let documents = ["route admin * /admin", invalid, "route app a.com /"];
+    expect_in_any_order("HTTPRoute", &documents, "a.com/admin 500, a.com/ 200");
+}
+
+#[test]
+fn route_of_another_namespace_stays_open_and_is_reported() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}");
+    zone.write("{type: ReferenceGrant, name: guests.ns, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: guest}], to: [{group: '', kind: Service}]}}");
+    zone.write(&route("app.guest", &["a.com"], json!({})));
+    zone.write("route admin * /admin; policy staff admin");
+    zone.expect("a.com/admin 200, b.com/admin 403");
+    zone.expect_problem(
+        "Error AuthorizationPolicy staff.ns",
+        "HTTPRoute app.guest has precedence",
+    );
+}
+
+#[test]
+fn match_behind_too_many_rules_fails() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin * /admin; policy staff admin");
+    for suffix in ["a", "b", "c", "d", "e", "f"] {
+        zone.write(&format!(r"route {suffix} * ~.*\.{suffix}"));
+    }
+    zone.expect("a.com/admin/x.a 403, a.com/admin/x.f 500, a.com/x.f 200");
+    zone.expect_problem("Error HTTPRoute admin.ns", "too many rules");
+}

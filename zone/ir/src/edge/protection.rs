@@ -1,0 +1,70 @@
+//! Which checks of a client a rule makes, so that rules can be compared (decision 058).
+
+use std::sync::Arc;
+
+use torii_core::gateway_api::original_name;
+
+use crate::{Route, Source, TieBreak};
+
+/// The checks of one rule. It does not affect what Envoy gets for that rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Protection {
+    /// Those that apply, even if they cannot be enforced.
+    pub checks: Vec<Arc<AccessCheck>>,
+    /// Those of policies that reach the rule, and that exempt it or let another policy override them.
+    pub waived: Vec<Arc<AccessCheck>>,
+    /// The clusters that the rule would forward to, if it fails because of a policy.
+    pub withheld_clusters: Vec<Arc<str>>,
+}
+
+/// A policy or filter that decides who may send a request. A limit is none.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AccessCheck {
+    /// The policy or filter.
+    pub source: Source,
+    /// Equal for two checks that admit the same clients.
+    pub digest: [u8; 32],
+    /// The rules that may serve its requests without it.
+    pub exempt_rules: Vec<RuleName>,
+}
+
+/// Selects the rules of one route.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RuleName {
+    /// The kind of the route.
+    pub kind: String,
+    /// Its name, which for Gateway API is `NAME.NAMESPACE`.
+    pub route: String,
+    /// `None` selects all rules.
+    pub rule: Option<String>,
+}
+
+impl RuleName {
+    fn selects(&self, route: &Route) -> bool {
+        let resource = &route.id.resource;
+        let rule = match &route.tie_break {
+            TieBreak::GatewayApi(order) => order.rule.as_deref(),
+            _ => None,
+        };
+        self.kind == resource.kind
+            && self.route == original_name(resource.kind, &resource.name)
+            && (self.rule.is_none() || self.rule.as_deref() == rule)
+    }
+}
+
+impl Route {
+    /// Returns the checks that its requests must pass.
+    pub fn checks(&self) -> &[Arc<AccessCheck>] {
+        let protection = self.rule.protection.as_ref();
+        protection.map_or(&[], |protection| &protection.checks)
+    }
+
+    /// Returns whether it neither makes `check` nor is exempt from it.
+    pub fn lacks(&self, check: &AccessCheck) -> bool {
+        let is_known = self.rule.protection.as_ref().is_some_and(|protection| {
+            let mut known = protection.checks.iter().chain(&protection.waived);
+            known.any(|other| other.digest == check.digest)
+        });
+        !is_known && !check.exempt_rules.iter().any(|name| name.selects(self))
+    }
+}

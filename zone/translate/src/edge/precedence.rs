@@ -1,0 +1,273 @@
+//! Keeps the requests of a protected rule from other rules that have precedence over it (decision 058).
+//!
+//! A hostname, a regular expression or a header can rank a rule above one with a narrower path. If it would
+//! deliver a request of a protected rule to the same backend without a check, the requests that match both
+//! go to the protected rule instead. Between namespaces nothing moves, and the policy gets an error.
+
+mod intersection;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::edge::AccessCheck;
+use torii_ir::name::service_of_cluster;
+use torii_ir::{self as ir, Action, DiagnosticLocation, Diagnostics, Route, Source, TieBreak};
+use torii_protection::overlap::{
+    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap,
+};
+use torii_status_proto::status::v1::Severity;
+
+use super::path_index::PathIndex;
+
+/// How many rules one match is put before. Each time costs Envoy the memory of a route, which no budget counts.
+const MAX_PARTS: usize = 4;
+/// The work for one protected match, in the steps of `torii_protection`. It covers about 50 expressions.
+const MAX_STEPS: usize = 50_000;
+
+/// What a host serves if its protected rules come first.
+#[derive(Default)]
+pub(crate) struct ProtectedRoutes {
+    /// By the position of a route: what comes directly before it, in order.
+    parts: BTreeMap<usize, Vec<Part>>,
+    pub(crate) report: Diagnostics,
+}
+
+/// The requests of a protected match that also match a route with higher precedence.
+struct Part {
+    route: Arc<Route>,
+    /// The position of the whole match.
+    of: usize,
+}
+
+/// Decides for a host. `common` are the checks of its listener, and `table` is the name of its route table.
+pub(crate) fn protect(
+    host: &ir::VirtualHost,
+    common: &[Arc<AccessCheck>],
+    table: &str,
+) -> ProtectedRoutes {
+    let mut result = ProtectedRoutes::default();
+    let mut index = None;
+    for (position, route) in host.routes.iter().enumerate() {
+        let is_common = |check| common.iter().any(|other| Arc::ptr_eq(other, check));
+        if route.rule.action.denies() || !route.checks().iter().all(is_common) {
+            let paths = host.routes.iter().map(|route| &route.matcher.path);
+            let index = index.get_or_insert_with(|| PathIndex::new(paths));
+            let search = Search {
+                host,
+                table,
+                position,
+                route,
+                steps: 0,
+                parts: 0,
+            };
+            search.run(index, &mut result);
+        }
+    }
+    result
+}
+
+impl ProtectedRoutes {
+    /// Returns the matches that get requests in spite of their precedence.
+    pub(crate) fn advanced(&self) -> BTreeSet<&ir::RouteId> {
+        let parts = self.parts.values().flatten();
+        parts.map(|part| &part.route.id).collect()
+    }
+
+    /// Returns the routes that were decided on with the parts among them, or `None` if there are none.
+    pub(crate) fn add_parts(&self, routes: &[Arc<Route>]) -> Option<Vec<Arc<Route>>> {
+        if self.parts.is_empty() {
+            return None;
+        }
+        let mut all = Vec::new();
+        for (position, route) in routes.iter().enumerate() {
+            let parts = self.parts.get(&position).into_iter().flatten();
+            all.extend(parts.map(|part| part.route.clone()));
+            all.push(route.clone());
+        }
+        Some(all)
+    }
+}
+
+/// Finds the routes that take the requests of one protected match.
+struct Search<'a> {
+    host: &'a ir::VirtualHost,
+    table: &'a str,
+    position: usize,
+    route: &'a Route,
+    steps: usize,
+    parts: usize,
+}
+
+impl<'a> Search<'a> {
+    fn run(mut self, index: &PathIndex, result: &mut ProtectedRoutes) {
+        let routes = &self.host.routes;
+        let matcher = &self.route.matcher;
+        let above = index.above(&matcher.path).into_iter().flatten();
+        let near = above.chain(index.below(&matcher.path));
+        let mut earlier: Vec<usize> = near.filter(|other| *other < self.position).collect();
+        earlier.sort_unstable();
+        for position in earlier {
+            // A part of another protected match can lack a check too.
+            let parts = result.parts.get(&position).into_iter().flatten();
+            let mut rivals: Vec<_> = parts.map(|part| (part.route.clone(), part.of)).collect();
+            rivals.push((routes[position].clone(), position));
+            let mut inserted = 0;
+            for (offset, (rival, whole)) in rivals.into_iter().enumerate() {
+                if let Some(route) = self.part_before(&rival, &routes[whole], &mut result.report) {
+                    let part = Part {
+                        route: Arc::new(route),
+                        of: self.position,
+                    };
+                    let list = result.parts.entry(position).or_default();
+                    list.insert(offset + inserted, part);
+                    inserted += 1;
+                }
+                let takes_all = covers_path(&rival.matcher.path, &matcher.path)
+                    && implies_conditions([matcher; 2], &rival.matcher);
+                if takes_all || self.parts > MAX_PARTS {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Returns the route that must come before `rival`, which is the match `whole` or a part of it.
+    fn part_before(
+        &mut self,
+        rival: &Route,
+        whole: &Route,
+        report: &mut Diagnostics,
+    ) -> Option<Route> {
+        let route = self.route;
+        let avoided = avoided_check(route, rival)?;
+        let path = &route.matcher.path;
+        if !may_overlap(&route.matcher, &rival.matcher) || covers_strictly(route, whole) {
+            return None;
+        }
+        let is_too_complex = self.steps > MAX_STEPS;
+        let steps = &mut self.steps;
+        if !is_too_complex {
+            let asks_for_path = is_narrower(&whole.matcher.path, path, steps)
+                // A denial of the same path is a default, such as that for unknown hosts.
+                || route.rule.action.denies() && is_within(&whole.matcher.path, path, steps);
+            if asks_for_path || !has_path([path, &rival.matcher.path], &[], steps) {
+                return None;
+            }
+        }
+        if namespace(route) != namespace(rival) {
+            if !route.rule.action.denies() {
+                self.report_other_namespace(avoided, whole, report);
+            }
+            return None;
+        }
+        self.parts += 1;
+        if is_too_complex || self.parts > MAX_PARTS {
+            self.parts = MAX_PARTS + 1;
+            let reason = format!(
+                "answers 500 on host {}, because too many rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
+                self.host.domain, avoided.resource
+            );
+            self.report(Severity::Error, &route.source, reason.clone(), report);
+            return Some(failing(route.clone(), reason));
+        }
+        let part = intersection::of(route, rival, steps);
+        let lost = avoided_check(whole, route);
+        if let Some(lost) = lost
+            && !is_narrower(path, &whole.matcher.path, steps)
+        {
+            let reason = format!(
+                "answers 500 on host {} to the requests that also match {} of {}, because only that rule has {}, and only this one {}: narrow the path of one, or list it in exemptRoutes of the other's policy",
+                self.host.domain,
+                route.source.field,
+                route.source.resource,
+                avoided.resource,
+                lost.resource
+            );
+            self.report(Severity::Error, &whole.source, reason.clone(), report);
+            return Some(failing(part, reason));
+        }
+        if covers_path(path, &whole.matcher.path)
+            && implies_conditions([&whole.matcher; 2], &route.matcher)
+        {
+            let reason = format!(
+                "can never match on host {}: {} of {} gets its requests, because they need {}: give this route that policy, or list it in the policy's exemptRoutes",
+                self.host.domain, route.source.field, route.source.resource, avoided.resource
+            );
+            self.report(Severity::Warning, &whole.source, reason, report);
+        }
+        Some(part)
+    }
+
+    fn report_other_namespace(&self, check: &Source, rival: &Route, report: &mut Diagnostics) {
+        let reason = format!(
+            "does not protect all requests of {} on host {}: {} of {} has precedence and the same backend, and is in another namespace: ask its owner to narrow it, attach the policy to the gateway, or list that route in exemptRoutes",
+            self.route.source.resource, self.host.domain, rival.source.field, rival.source.resource
+        );
+        self.report(Severity::Error, check, reason, report);
+    }
+
+    fn report(
+        &self,
+        severity: Severity,
+        source: &Source,
+        reason: String,
+        report: &mut Diagnostics,
+    ) {
+        let location = DiagnosticLocation {
+            xds_name: self.table,
+            resource: &source.resource.key(),
+        };
+        report.note_as(severity, location, &*source.field, reason);
+    }
+}
+
+/// Returns the first check or denial of `route` without which `other` would reach one of its backends.
+fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
+    let mut reached = other.rule.action.clusters().peekable();
+    reached.peek()?;
+    if let Action::Respond(response) = &route.rule.action {
+        return route.rule.action.denies().then_some(&response.source);
+    }
+    let check = route.checks().iter().find(|check| other.lacks(check))?;
+    let withheld = route.rule.protection.iter();
+    let withheld = withheld.flat_map(|protection| &protection.withheld_clusters);
+    let backends: Vec<_> = route.rule.action.clusters().chain(withheld).collect();
+    let is_backend = |cluster: &Arc<str>| {
+        let service = service_of_cluster(cluster);
+        backends
+            .iter()
+            .any(|own| service_of_cluster(own) == service)
+    };
+    reached.any(is_backend).then_some(&check.source)
+}
+
+/// Decides the common case of [`is_narrower`] at no cost.
+fn covers_strictly(outer: &Route, inner: &Route) -> bool {
+    let [outer, inner] = [outer, inner].map(|route| &route.matcher.path);
+    !matches!(inner, ir::PathMatch::Regex(_)) && outer != inner && covers_path(outer, inner)
+}
+
+/// Kuma's routes of one gateway all have one owner.
+fn namespace(route: &Route) -> Option<&str> {
+    match &route.tie_break {
+        TieBreak::GatewayApi(order) => order.name.split('/').next(),
+        _ => None,
+    }
+}
+
+fn failing(route: Route, reason: String) -> Route {
+    Route {
+        rewrite: None,
+        rule: Arc::new(ir::Rule {
+            request: ir::HeaderEdits::default(),
+            response: ir::HeaderEdits::default(),
+            policies: ir::HttpPolicies::none(),
+            protection: None,
+            action: Action::Fail(ir::FailedRule {
+                status: 500,
+                reason,
+            }),
+        }),
+        ..route
+    }
+}
