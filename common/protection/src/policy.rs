@@ -43,9 +43,7 @@ impl Restriction {
         let spec = PolicySpec::parse(resource.key.kind.as_str(), &resource.spec).ok();
         let mut settings: Value = serde_json::from_slice(&resource.spec).unwrap_or_default();
         if let Some(fields) = settings.as_object_mut() {
-            fields.retain(|name, _| {
-                !["targetRefs", "exemptRoutes", "overridable"].contains(&&**name)
-            });
+            fields.retain(|name, _| !edge::SCOPE_PATHS.contains(&name.as_str()));
         }
         let mut targets = edge::targets(resource);
         for target in targets

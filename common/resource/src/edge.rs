@@ -6,6 +6,7 @@
 mod acme;
 mod authentication;
 mod authorization;
+mod bypass;
 mod claim_path;
 mod client_traffic;
 pub mod credentials;
@@ -38,12 +39,13 @@ pub use authorization::{
     ExternalProtocol, ExternalService, FailureAction, FilterHttp, ForwardBody, GrpcAuthorization,
     HttpAuthorization, SourceRanges,
 };
+pub use bypass::IntendedBypass;
 pub use client_traffic::{
     AmbiguousPaths, CertificateLoading, ClientAddress, ClientCertificate, ClientCertificateMode,
     ClientHeaders, ClientTls, ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3,
     TlsVersion, Underscores,
 };
-pub use fields::{FieldRole, PolicyFields, SetField, is_restriction};
+pub use fields::{FieldRole, PolicyFields, SCOPE_PATHS, SetField, is_restriction};
 pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
     matches_required_path,

@@ -3,6 +3,7 @@
 //! An API only says which policies are attached to a listener and to a rule. [`combine`] decides what
 //! they mean together, and a rule whose restrictions cannot be enforced answers 500.
 
+pub(crate) mod bypass;
 pub(crate) mod client;
 pub(crate) mod closed;
 mod combine;

@@ -21,6 +21,7 @@
 //! - What the edge policies of a request mean together, and when a route answers 500:
 //!   `edge/combine.rs`.
 //! - Which requests a protected rule gets in spite of its precedence (decision 058): `edge/precedence.rs`.
+//! - Which other ways to a protected backend get a warning: `edge/bypass.rs`.
 //! - Which ambiguous paths and headers a host refuses or removes (decision 052): `edge/guard.rs`.
 //! - What a health endpoint requires (decision 046): `edge/health.rs`.
 

@@ -26,6 +26,7 @@ use torii_ir::{self as ir, Diagnostics};
 use torii_resource::edge::Exemptions;
 
 use crate::edge::ListenerEdge;
+use crate::edge::bypass::Bypasses;
 use crate::kuma::backend::{ClusterRef, RouteResource};
 
 use table::CachedTable;
@@ -101,6 +102,7 @@ pub(crate) struct RoutingCache {
     /// By name, which includes the gateway name and the port.
     tables: BTreeMap<Arc<str>, CachedTable>,
     pub(crate) clusters: ClusterCache,
+    bypasses: Bypasses,
 }
 
 impl RoutingCache {
@@ -164,8 +166,11 @@ impl RoutingCache {
         all.cloned().collect()
     }
 
-    /// Copies the cached diagnostics into `report`.
-    pub(crate) fn report(&self, report: &mut Diagnostics) {
+    /// Copies the cached diagnostics into `report`, and adds those that involve several hosts.
+    pub(crate) fn report(&mut self, report: &mut Diagnostics) {
+        let tables = self.tables.iter();
+        let hosts = tables.map(|(name, table)| (name.clone(), table.hosts()));
+        self.bypasses.update(hosts.collect(), report);
         self.clusters.report(report);
         for (name, table) in &self.tables {
             table.report(name, &self.clusters, report);

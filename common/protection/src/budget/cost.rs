@@ -331,7 +331,7 @@ impl PolicyCost {
         let fields: Value = serde_json::from_slice(&resource.spec).unwrap_or_default();
         for (name, value) in fields.as_object().into_iter().flatten() {
             match name.as_str() {
-                "targetRefs" | "exemptRoutes" => {}
+                "targetRefs" | "exemptRoutes" | "intendedBypasses" => {}
                 "pages" => cost.pages = of_value(value),
                 _ => cost.per_match = cost.per_match.plus(of_value(value)),
             }

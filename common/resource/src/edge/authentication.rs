@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::bypass::{IntendedBypass, check_bypasses};
 use super::key_set::{IssuerProtocol, KeyServer, KeySetSource};
 use super::target::{ExemptRoute, check_exempt_routes};
 use super::values::secure_url;
@@ -42,6 +43,10 @@ pub struct AuthenticationPolicy {
     /// may serve the requests of a targeted route without it. At most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_routes: Vec<ExemptRoute>,
+    /// The hostnames and ports on which routes may reach the same backends and paths without the policy.
+    /// Status has a warning for any other. It changes no request. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub intended_bypasses: Vec<IntendedBypass>,
     /// Requires a JSON Web Token, by default in the header `Authorization: Bearer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jwt: Option<JwtAuthentication>,
@@ -198,6 +203,7 @@ pub struct BasicAuthentication {
 impl AuthenticationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         check_exempt_routes(&self.exempt_routes, checker);
+        check_bypasses(&self.intended_bypasses, checker);
         checker.exactly_one(&[
             ("jwt", self.jwt.is_some()),
             ("oidc", self.oidc.is_some()),

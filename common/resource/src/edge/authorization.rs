@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::TargetReference;
 use super::authentication::check_claim;
+use super::bypass::{IntendedBypass, check_bypasses};
 use super::target::{ExemptRoute, check_exempt_routes};
 use crate::gateway_api::BackendRef;
 use crate::json_kind::GoDuration;
@@ -22,6 +23,10 @@ pub struct AuthorizationPolicy {
     /// may serve the requests of a targeted route without it. At most 64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt_routes: Vec<ExemptRoute>,
+    /// The hostnames and ports on which routes may reach the same backends and paths without the policy.
+    /// Status has a warning for any other. It changes no request. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub intended_bypasses: Vec<IntendedBypass>,
     /// Restricts the client's address. The only field that also applies to TCP and TLS routes.
     #[serde(rename = "sourceIPs")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -228,6 +233,7 @@ impl ExternalAuthFilter {
 impl AuthorizationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         check_exempt_routes(&self.exempt_routes, checker);
+        check_bypasses(&self.intended_bypasses, checker);
         let is_empty = self.source_ips.is_none() && self.allow.is_none() && self.external.is_none();
         checker.reject_if(
             is_empty,

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::bypass::{IntendedBypass, check_bypasses};
 use super::values::size;
 use super::{GatewayAccessLog, GatewayRetry, GatewayTimeouts, NameRef, TargetReference};
 use crate::json_kind::IntOrString;
@@ -22,6 +23,10 @@ pub struct ClientTrafficPolicy {
     /// Asks clients for a certificate, or passes it on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<ClientCertificate>,
+    /// The hostnames and ports on which routes may reach the same backends and paths without a client certificate.
+    /// Status has a warning for any other. It changes no request. At most 64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub intended_bypasses: Vec<IntendedBypass>,
     /// Also serves HTTP/3 on the UDP port with the same number. Write `http3: {}` for the defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http3: Option<Http3>,
@@ -211,7 +216,21 @@ pub enum TlsVersion {
 }
 
 impl ClientTrafficPolicy {
+    /// Returns whether clients must have a certificate.
+    pub fn requires_certificate(&self) -> bool {
+        self.client_certificate.as_ref().is_some_and(|certificate| {
+            certificate.ca_ref.is_some()
+                && certificate.mode != Some(ClientCertificateMode::Optional)
+        })
+    }
+
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_bypasses(&self.intended_bypasses, checker);
+        checker.reject_if(
+            !self.intended_bypasses.is_empty() && !self.requires_certificate(),
+            "intendedBypasses",
+            "needs a required clientCertificate",
+        );
         checker.optional(
             "clientAddress",
             self.client_address.as_ref(),

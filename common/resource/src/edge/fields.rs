@@ -27,7 +27,12 @@ pub enum FieldRole {
 }
 
 /// The paths that say where a policy applies, and not what it does.
-const SCOPE_PATHS: [&str; 3] = ["targetRefs", "exemptRoutes", "overridable"];
+pub const SCOPE_PATHS: [&str; 4] = [
+    "targetRefs",
+    "exemptRoutes",
+    "intendedBypasses",
+    "overridable",
+];
 
 /// The name of the field that stands for all that the kind does not have.
 const UNKNOWN: &str = "unknown fields";

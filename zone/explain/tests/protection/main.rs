@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
+mod bypass;
 mod precedence;
 mod zone;
 

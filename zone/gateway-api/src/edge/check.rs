@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use torii_ir::Source;
 use torii_ir::edge::{AccessCheck, RuleName};
-use torii_resource::edge::{
-    ClientCertificateMode, Exemptions, ExternalService, FieldRole, PolicyFields, PolicySpec,
-};
+use torii_ir::name::ANY_HOST;
+use torii_resource::edge::{Exemptions, ExternalService, FieldRole, PolicyFields, PolicySpec};
 use torii_resource::gateway_api::SourceMeta;
 
 /// Returns the check of a policy, if it has one. `spec` is `None` if the policy is invalid.
@@ -16,12 +15,16 @@ pub(super) fn of_policy(
     fields: &PolicyFields,
     exemptions: &Exemptions,
 ) -> Option<Arc<AccessCheck>> {
-    let checks_clients = match spec {
+    let (checks_clients, bypasses) = match spec {
+        Some(PolicySpec::Authentication(policy)) => (true, &policy.intended_bypasses[..]),
+        Some(PolicySpec::Authorization(policy)) => (true, &policy.intended_bypasses[..]),
         Some(PolicySpec::ClientTraffic(policy)) => {
-            let certificate = policy.client_certificate.as_ref()?;
-            certificate.mode != Some(ClientCertificateMode::Optional)
+            (policy.requires_certificate(), &policy.intended_bypasses[..])
         }
-        _ => ["AuthenticationPolicy", "AuthorizationPolicy"].contains(&source.resource.kind),
+        _ => {
+            let kinds = ["AuthenticationPolicy", "AuthorizationPolicy"];
+            (kinds.contains(&source.resource.kind), &[][..])
+        }
     };
     if !checks_clients || fields.role() != FieldRole::Restriction {
         return None;
@@ -31,10 +34,15 @@ pub(super) fn of_policy(
         route: route.name.clone(),
         rule: route.section_name.clone(),
     });
+    let bypasses = bypasses.iter().map(|bypass| {
+        let hostname = bypass.hostname.as_deref().unwrap_or(ANY_HOST);
+        (hostname.to_owned(), bypass.port)
+    });
     Some(Arc::new(AccessCheck {
         source: source.clone(),
         digest: fields.restriction_digest(),
         exempt_rules: exempt_rules.collect(),
+        intended_bypasses: bypasses.collect(),
     }))
 }
 
@@ -49,5 +57,6 @@ pub(super) fn of_filter(
         source: source.clone(),
         digest: blake3::hash(settings.as_bytes()).into(),
         exempt_rules: Vec::new(),
+        intended_bypasses: Vec::new(),
     })
 }

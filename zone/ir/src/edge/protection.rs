@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use torii_core::gateway_api::original_name;
+use torii_core::hostname::covers;
 
 use crate::{Route, Source, TieBreak};
 
@@ -26,6 +27,19 @@ pub struct AccessCheck {
     pub digest: [u8; 32],
     /// The rules that may serve its requests without it.
     pub exempt_rules: Vec<RuleName>,
+    /// Where routes may reach its backends without it: each a hostname or wildcard, and a port or any.
+    pub intended_bypasses: Vec<(String, Option<u32>)>,
+}
+
+impl AccessCheck {
+    /// Returns whether the routes of a virtual host may reach its backends without it.
+    pub fn is_intended(&self, domain: &str, port: u32) -> bool {
+        self.intended_bypasses
+            .iter()
+            .any(|(hostname, intended_port)| {
+                covers(hostname, domain) && intended_port.is_none_or(|intended| intended == port)
+            })
+    }
 }
 
 /// Selects the rules of one route.

@@ -98,6 +98,10 @@
 - kinds: [AuthenticationPolicy]
   fields: ['spec.jwt.providers[].caRef', 'spec.jwt.providers[].jwks.url', 'spec.anyOf[].jwt.providers[].caRef', 'spec.anyOf[].jwt.providers[].jwks.url']
   read_by: {common/resource/src/edge/authentication.rs: "key_set_url,\n            ..IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)"}
+- kinds: [AuthenticationPolicy, AuthorizationPolicy, ClientTrafficPolicy]
+  fields: [spec.intendedBypasses]
+  # It only ends a warning. zone/explain/tests/protection/bypass.rs changes each field.
+  read_by: {zone/translate/src/edge/bypass/ways.rs: 'check.is_intended(&host.domain, port)'}
 - kinds: [IssuerMetadata]
   fields: [spec]
   read_by: {zone/gateway-api/src/edge/authentication.rs: 'self.reader.depend_on("IssuerMetadata", &name)'}

@@ -13,7 +13,7 @@ use super::diff::list_changes;
 use super::listener::{CachedListener, RouteVersion, TableListener};
 use super::{RouteSource, grpc, warnings};
 use crate::diagnostics::CachedDiagnostics;
-use crate::edge;
+use crate::edge::{self, bypass::TableHosts};
 use crate::gateway::http_settings;
 
 /// Maximum number of new routes that are inserted one at a time, which avoids a sort that would
@@ -331,6 +331,14 @@ impl CachedTable {
                 })
             });
         nodes.table.insert(table).clone()
+    }
+
+    pub(super) fn hosts(&self) -> TableHosts {
+        let listener = self.listeners.values().next();
+        TableHosts {
+            port: listener.map_or(0, |listener| listener.settings.port),
+            hosts: [self.nodes.exact.clone(), self.nodes.wildcards.clone()],
+        }
     }
 
     /// Releases all cluster references.

@@ -1,0 +1,41 @@
+//! The ways around a policy that its owner has accepted.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::hostname;
+use crate::validation::FieldChecker;
+
+const MAX_BYPASSES: usize = 64;
+
+/// Where routes may reach a protected backend and path without the policy. Set at least one field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct IntendedBypass {
+    /// A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all hostnames.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
+    /// The port of a listener. Defaults to all ports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u32>,
+}
+
+pub(super) fn check_bypasses(bypasses: &[IntendedBypass], checker: &mut FieldChecker<'_>) {
+    let reason = format_args!("must have at most {MAX_BYPASSES} entries");
+    checker.reject_if(bypasses.len() > MAX_BYPASSES, "intendedBypasses", reason);
+    checker.each("intendedBypasses", bypasses, |bypass, checker| {
+        checker.range("port", bypass.port, 1, 65_535);
+        match &bypass.hostname {
+            Some(name) => checker.reject_if(
+                hostname::normalize(name).as_ref() != Some(name),
+                "hostname",
+                "must be a lowercase hostname, or a wildcard such as *.example.com",
+            ),
+            None => checker.reject_if(
+                bypass.port.is_none(),
+                "hostname",
+                "must be set unless port is",
+            ),
+        }
+    });
+}

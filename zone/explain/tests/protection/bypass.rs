@@ -1,0 +1,92 @@
+//! Status names each other way to a protected backend and path (decision 058).
+
+use serde_json::json;
+
+use crate::precedence::{prefix, route};
+use crate::zone::{APIS, Zone};
+
+const POLICY: &str = "Warning AuthorizationPolicy staff.ns";
+
+fn intended(zone: &Zone, policy: &str, bypass: &str) -> String {
+    let list = format!(r#""intendedBypasses":[{bypass}],"sourceIPs""#);
+    zone.document(policy).replace(r#""sourceIPs""#, &list)
+}
+
+#[test]
+fn second_hostname_is_reported_until_it_is_protected_or_intended() {
+    for api in APIS {
+        let mut zone = Zone::new(api);
+        zone.write("route app a.com /; route admin a.com /admin; policy staff admin");
+        assert_eq!(zone.problems(), [""; 0], "{api}");
+        zone.write("route blog www.a.com /blog");
+        assert_eq!(zone.problems(), [""; 0], "{api}");
+        zone.write("route www www.a.com /");
+        zone.expect_problem(POLICY, "is bypassed on host www.a.com, port 80");
+
+        for (bypass, count) in [
+            (r#"{"hostname":"*.a.com"}"#, 0),
+            (r#"{"port":80}"#, 0),
+            (r#"{"hostname":"www.a.com","port":81}"#, 1),
+            (r#"{"hostname":"b.com"}"#, 1),
+        ] {
+            zone.write(&intended(&zone, "policy staff admin", bypass));
+            assert_eq!(zone.problems().len(), count, "{api} {bypass}");
+        }
+        zone.write("route second www.a.com /admin; policy same second");
+        assert_eq!(zone.problems(), [""; 0], "{api}");
+        zone.write("-route second");
+        zone.expect("www.a.com/admin 500");
+    }
+}
+
+#[test]
+fn second_listener_is_reported() {
+    let gateway = "{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP}, {name: other, port: 81, protocol: HTTP}]}}";
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app a.com /; policy staff edge#web");
+    assert_eq!(zone.problems(), [""; 0]);
+    zone.write(gateway);
+    zone.expect_problem(
+        POLICY,
+        "add {hostname: 'a.com', port: 81} to intendedBypasses",
+    );
+    zone.write("policy staff edge");
+    assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn rewrite_to_protected_path_is_reported() {
+    let rewriting = |path: &str, replacement: &str| {
+        let path_rewrite = json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": replacement});
+        let filter = json!({"type": "URLRewrite", "urlRewrite": {"path": path_rewrite}});
+        route(
+            "old",
+            &["a.com"],
+            json!({"matches": prefix(path), "filters": [filter]}),
+        )
+    };
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin");
+    for (replacement, count) in [("/", 1), ("/admin/users", 1), ("/shop", 0)] {
+        zone.write(&rewriting("/old", replacement));
+        assert_eq!(zone.problems().len(), count, "{replacement}");
+    }
+    zone.write(&rewriting("/old", "/"));
+    zone.write("route second a.com /old/admin; policy same second");
+    let problems = zone.problems();
+    assert!(
+        problems.iter().all(|line| !line.starts_with(POLICY)),
+        "{problems:?}"
+    );
+}
+
+#[test]
+fn path_that_is_open_beside_protected_route_is_no_bypass() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin; route help b.com /admin/help");
+    zone.expect_problem(POLICY, "HTTPRoute help.ns reaches the backend");
+    zone.write("route manual a.com /admin/help");
+    assert_eq!(zone.problems(), [""; 0]);
+    zone.write("-route manual; policy staff admin help");
+    assert_eq!(zone.problems(), [""; 0]);
+}
