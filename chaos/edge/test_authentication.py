@@ -118,6 +118,36 @@ def test_wrong_passwords_delay_nobody_else(site):
     assert {guess.result() for guess in guesses} <= {401, 429, 503}
 
 
+def test_exempt_backend_gets_no_credential_of_gateway(site):
+    users = "jo:" + bcrypt.hashpw(b"correct", bcrypt.gensalt(4)).decode()
+    places = [{"header": "x-api-key"}, {"query": "key"}, {"cookie": "key"}]
+    methods = [{"basic": {"secretRef": {"name": "staff"}}}, {"apiKey": {"secretRef": {"name": "keys"}, "from": places}}]
+    site.serve(
+        *(site.route("app"), site.route("open", "/open"), secret("staff", users=users), secret("keys", web="a-key")),
+        policy("AuthenticationPolicy", "all", site.on_gateway(), anyOf=methods, exemptRoutes=[site.on_route("open")]),
+    )
+    sent = {**basic("jo", "correct"), "x-api-key": "a-key", "cookie": "theme=dark; key=a-key"}
+    echo = site.get("/open?page=2&key=a-key", sent).echo
+    assert echo["path"] == "/open?page=2" and echo["headers"]["cookie"] == "theme=dark"
+    assert not {"authorization", "x-api-key"} & set(echo["headers"])
+    assert site.get("/open", {"authorization": "Bearer own"}).echo["headers"]["authorization"] == "Bearer own"
+
+
+@pytest.mark.parametrize("is_on_gateway", [True, False])
+def test_route_without_login_gets_none_of_its_cookies(site, token_requests, is_on_gateway):
+    client_secret, login, _ = from_guide("login.md", 0, CLIENT_SECRET=CLIENT_SECRET)
+    settings = {**login["spec"]["oidc"], "issuer": "https://localhost:9443", "caRef": {"name": "ca"}}
+    exempt = {"exemptRoutes": [site.on_route("open")]} if is_on_gateway else {}
+    target = site.on_gateway("https") if is_on_gateway else site.on_route("app")
+    site.serve(
+        *(site.route("app", listener="https"), site.route("open", "/open", listener="https")),
+        *(client_secret, ca_bundle("ca", site.deployment.ca)),
+        policy("AuthenticationPolicy", "login", target, oidc=settings, **exempt),
+    )
+    cookies = {"cookie": "torii-0123abcd-refresh=a; theme=dark; torii-0123abcd-id=b"}
+    assert site.get("/open", cookies, tls=True).echo["headers"]["cookie"] == "theme=dark"
+
+
 def test_api_keys_name_their_client_and_are_never_shown(site):
     deployment, key = site.deployment, "key-that-no-output-has"
     documents = [site.route("app"), policy("AuthenticationPolicy", "api", site.on_route("app"), apiKey={"secretRef": {"name": "keys"}})]

@@ -245,7 +245,9 @@ fn evaluate_request<'a>(
     } else {
         select_route(host, &headers, explanation)
     };
-    let has_catch_all = !host.faults.is_empty() || *host.policies != ir::HttpPolicies::default();
+    let has_catch_all = !host.faults.is_empty()
+        || host.guards.hides_login_cookies
+        || *host.policies != ir::HttpPolicies::default();
     let is_routed = has_own_route || has_catch_all || route.is_some();
     if is_routed && let Some(reply) = normalize::reject_upgrade(request, &rules) {
         return RequestOutcome::Answered(reply);

@@ -20,8 +20,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use torii_ir::edge::{
     AccessCheck, AddressRule, Authentication, Challenges, Compression, DirectResponse, ErrorPages,
-    ExternalAuthorization, IdentityRule, KeyLocation, Maintenance, SessionPersistence,
-    SharedRateLimit,
+    ExternalAuthorization, HiddenCredential, IdentityRule, KeyLocation, Maintenance,
+    SessionPersistence, SharedRateLimit,
 };
 use torii_ir::tls::CaBundle;
 use torii_ir::{PathRewrite, Secret, SecretName, Source};
@@ -57,6 +57,8 @@ pub struct ResolvedPolicy {
     pub identity_headers: Vec<String>,
     /// See [`torii_ir::HttpPolicies::credential_locations`].
     pub credential_locations: Vec<KeyLocation>,
+    /// See [`torii_ir::HttpPolicies::hidden_credentials`].
+    pub hidden_credentials: Vec<HiddenCredential>,
     /// Set if it decides who may send a request, even while it cannot be applied.
     pub check: Option<Arc<AccessCheck>>,
     /// What the policy does, or why it cannot be applied.

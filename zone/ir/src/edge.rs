@@ -17,8 +17,8 @@ use crate::{CorsRules, Duration, PathMatch, Source, Sourced, VirtualHost, is_def
 
 pub use access::{
     AddressRule, AllowedIdentity, ApiKeys, Authentication, AuthenticationMethod, ClaimCondition,
-    ClaimHeader, ExternalAuthorization, ExternalProtocol, HttpCheck, ID_TOKEN_HEADER, IdentityRule,
-    JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
+    ClaimHeader, ExternalAuthorization, ExternalProtocol, HiddenCredential, HttpCheck,
+    ID_TOKEN_HEADER, IdentityRule, JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
 };
 pub use client::{
     ClientSettings, EscapedSlashes, FORWARDED_HEADERS, RequestRules, RouteDefaults, TlsVersion,
@@ -58,6 +58,10 @@ pub struct HttpPolicies {
     /// `None` requires no credentials.
     #[serde(skip_serializing_if = "is_default")]
     pub authentication: Option<Arc<Authentication>>,
+    /// The credentials of the listener's policies that the rule is exempt from or overrides. They are
+    /// removed after its own authentication.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hidden_credentials: Vec<HiddenCredential>,
     /// Asked in order. At most [`MAX_AUTHORIZATION_SERVICES`].
     #[serde(skip_serializing_if = "is_default")]
     pub external_authorization: Vec<Arc<ExternalAuthorization>>,

@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use prost::{Message as _, Name as _};
 
-use torii_ir::HttpPolicies;
 use torii_ir::name::SLOT_PREFIX;
+use torii_ir::{HttpPolicies, VirtualHost};
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::extensions::filters::http::filter_chain::v3::{
     FilterChain, FilterChainConfig,
@@ -62,7 +62,7 @@ struct SlotFilter {
 
 /// The filters, in the order in which they see a request. Preflights need no credentials, and refusals
 /// get CORS headers and error pages.
-const FILTERS: [SlotFilter; 20] = [
+const FILTERS: [SlotFilter; 21] = [
     health::HEALTH,
     responses::ERROR_PAGES,
     responses::compressor::<0>("compressor-1"),
@@ -75,6 +75,7 @@ const FILTERS: [SlotFilter; 20] = [
     limits::BODY_LIMIT,
     authentication::LOGIN,
     authentication::CREDENTIALS,
+    authentication::HIDDEN_CREDENTIALS,
     access::external::<0>("authorization-1"),
     access::external::<1>("authorization-2"),
     access::external::<2>("authorization-3"),
@@ -90,8 +91,8 @@ const GROUPS: [(&str, Range<usize>); 5] = [
     (health::HEALTH.name, 0..1),
     ("responses", 1..5),
     ("addresses", 5..7),
-    ("authentication", 7..12),
-    ("authorization", 12..FILTERS.len()),
+    ("credentials", 7..13),
+    ("authorization", 13..FILTERS.len()),
 ];
 
 const _: () = assert!(torii_ir::edge::MAX_AUTHORIZATION_SERVICES == 4);
@@ -249,15 +250,18 @@ pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
     XdsResource::from_body(name, body.into()).with_filters(filters)
 }
 
-/// Returns the configurations of a virtual host with these policies.
-pub(crate) fn host_configs(policies: &HttpPolicies) -> Configs {
-    FILTERS
-        .iter()
-        .filter_map(|filter| {
-            let config = (filter.config)(policies)?;
-            Some((format!("{FILTER_PREFIX}{}", filter.name), config))
-        })
-        .collect()
+/// Returns the configurations of a virtual host.
+pub(crate) fn host_configs(host: &VirtualHost) -> Configs {
+    let mut configs = Configs::new();
+    for filter in &FILTERS {
+        let mut config = (filter.config)(&host.policies);
+        if filter.name == authentication::HIDDEN_CREDENTIALS.name && host.guards.hides_login_cookies
+        {
+            config.get_or_insert_with(authentication::hide_login_cookies);
+        }
+        configs.extend(config.map(|config| (format!("{FILTER_PREFIX}{}", filter.name), config)));
+    }
+    configs
 }
 
 /// Returns the configurations that give a route `policies` in place of those that it inherits. They lack

@@ -6,8 +6,8 @@ use torii_api_types::explain::{
     EditKind, EditTrace, LocalReply, PolicyResult, PolicyTrace, ResponseSource, host_and_port,
 };
 use torii_ir::edge::{
-    AddressRule, Authentication, AuthenticationMethod, Challenge, IdentityRule, KeyLocation, Login,
-    Maintenance,
+    AddressRule, Authentication, AuthenticationMethod, Challenge, HiddenCredential, IdentityRule,
+    KeyLocation, Login, Maintenance,
 };
 use torii_ir::{Chain, HttpPolicies, VirtualHost};
 use torii_resource::redact::MASK;
@@ -194,6 +194,15 @@ impl PolicyCheck<'_> {
     /// Removes the credentials that backends do not receive, and masks the others.
     fn hide_credentials(&self, policies: &HttpPolicies, headers: &mut Headers) {
         let mut places = policies.credential_locations.clone();
+        for credential in &policies.hidden_credentials {
+            if let HiddenCredential::At(place, scheme) = credential {
+                let has_scheme = |value: &&str| value.to_ascii_lowercase().starts_with(scheme);
+                match place {
+                    KeyLocation::Header(name) if !headers.values(name).iter().any(has_scheme) => {}
+                    _ => places.push(place.clone()),
+                }
+            }
+        }
         let mut forwarded = None;
         if let Some(policy) = &policies.authentication {
             places.extend(

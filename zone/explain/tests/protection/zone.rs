@@ -153,10 +153,7 @@ impl Zone {
         let RequestOutcome::Forwarded(to) = explanation.outcome else {
             return None;
         };
-        Some((
-            format!("{:?}", explanation.route.chosen?),
-            to.path,
-        ))
+        Some((format!("{:?}", explanation.route.chosen?), to.path))
     }
 
     /// Returns the errors and warnings of the gateway, each as `SEVERITY KIND NAME: REASON`. The translator

@@ -396,6 +396,28 @@ pub(super) fn locations(method: &spec::AuthenticationMethod) -> Vec<ir::KeyLocat
     all
 }
 
+/// Returns the credentials of a method that the backends of its routes do not receive.
+pub(super) fn hidden_credentials(method: &spec::AuthenticationMethod) -> Vec<ir::HiddenCredential> {
+    if method.oidc.is_some() {
+        return vec![ir::HiddenCredential::LoginCookies];
+    }
+    let is_forwarded = method.jwt.as_ref().is_some_and(|jwt| !jwt.remove_token);
+    let mut hidden = Vec::new();
+    for location in locations(method) {
+        let scheme = match &location {
+            ir::KeyLocation::Query(_) => "",
+            _ if is_forwarded => continue,
+            _ if method.basic.is_some() => "basic ",
+            ir::KeyLocation::Header(name) if name == "authorization" && method.jwt.is_some() => {
+                "bearer "
+            }
+            _ => "",
+        };
+        hidden.push(ir::HiddenCredential::At(location, scheme));
+    }
+    hidden
+}
+
 fn client_header(keys: &spec::ApiKeyAuthentication) -> String {
     keys.client_header
         .as_deref()

@@ -93,6 +93,7 @@ impl ClosedRequests {
             exemptions: Exemptions::default(),
             identity_headers: Vec::new(),
             credential_locations: Vec::new(),
+            hidden_credentials: Vec::new(),
             check: None,
             content,
         };

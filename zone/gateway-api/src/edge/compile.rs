@@ -73,6 +73,12 @@ pub(crate) fn policy(
             .collect(),
         _ => Vec::new(),
     };
+    let mut hidden_credentials = Vec::new();
+    if let Ok(PolicySpec::Authentication(policy)) = &spec {
+        for method in policy.methods() {
+            hidden_credentials.extend(super::authentication::hidden_credentials(&method));
+        }
+    }
     let exemptions = match &spec {
         Ok(spec) => Exemptions::of(spec, &meta.name.namespace),
         Err(_) => Exemptions::default(),
@@ -96,6 +102,7 @@ pub(crate) fn policy(
         exemptions,
         identity_headers,
         credential_locations,
+        hidden_credentials,
         content: content.map_err(|why| PolicyFailure {
             is_pending: why.is_pending(),
             message: why.message,
@@ -133,6 +140,7 @@ pub(crate) fn filter(
         exemptions: Exemptions::default(),
         identity_headers: identity_headers(service),
         credential_locations: Vec::new(),
+        hidden_credentials: Vec::new(),
         content: Ok(content),
     })
 }

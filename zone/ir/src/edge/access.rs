@@ -288,6 +288,16 @@ pub enum KeyLocation {
     Cookie(String),
 }
 
+/// A credential of a gateway's policy that backends must not receive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HiddenCredential {
+    /// The cookies of all logins.
+    LoginCookies,
+    /// A value at this place that starts with this lowercase text.
+    At(KeyLocation, &'static str),
+}
+
 /// The users of basic authentication, whom the data plane agent checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

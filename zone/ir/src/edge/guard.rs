@@ -14,6 +14,9 @@ pub struct Guards {
     /// The paths that get 400 before any route or policy.
     #[serde(skip_serializing_if = "is_default")]
     pub paths: Vec<PathGuard>,
+    /// Whether the cookies of logins are removed on all routes, because browsers send them for all paths.
+    #[serde(skip_serializing_if = "is_default")]
+    pub hides_login_cookies: bool,
     /// Whether each route removes the headers of [`of_rule`](super::header_alias::of_rule).
     #[serde(skip_serializing_if = "is_default")]
     pub removes_aliases: bool,

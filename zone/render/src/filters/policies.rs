@@ -15,7 +15,7 @@ pub(super) const KIND: FilterKind = FilterKind {
     is_extra_name: slot::is_own_name,
     activation: Activation::Always,
     for_chain,
-    for_host: |host| slot::host_configs(&host.policies),
+    for_host: slot::host_configs,
     for_route: |route, inherited| slot::configs(&route.rule.policies, inherited),
     covers_unmatched_requests: true,
     keeps_state: false,

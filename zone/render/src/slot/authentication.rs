@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use torii_ir::edge::{
-    ApiKeys, Authentication, AuthenticationMethod, ID_TOKEN_HEADER, JwtValidation, KeyLocation,
-    Login, Passwords,
+    ApiKeys, Authentication, AuthenticationMethod, HiddenCredential, ID_TOKEN_HEADER,
+    JwtValidation, KeyLocation, Login, Passwords,
 };
 use torii_ir::name::AGENT_CLUSTER;
 use torii_ir::{Duration, ValueMatch};
@@ -96,6 +96,27 @@ pub(super) const CREDENTIALS: SlotFilter = composite::filter("authentication", t
         policies.authentication.as_ref()?,
     )))
 });
+
+/// Removes the credentials of policies that a route does not have, and the cookies of all logins.
+pub(super) const HIDDEN_CREDENTIALS: SlotFilter = SlotFilter {
+    // What a host removes is removed on all its routes.
+    off: |_| None,
+    ..composite::filter("hidden-credentials", false, |policies| {
+        match &policies.hidden_credentials[..] {
+            [] => None,
+            [HiddenCredential::LoginCookies] => Some(hide_login_cookies()),
+            all => Some(composite::always_all(vec![scripts::hide(all)])),
+        }
+    })
+};
+
+/// Returns a configuration of [`HIDDEN_CREDENTIALS`] that runs its script only for requests with such cookies.
+pub(super) fn hide_login_cookies() -> Any {
+    let has_cookie =
+        composite::request_header("cookie", MatchPattern::Contains("torii-".to_owned()));
+    let script = composite::execute_all(vec![scripts::hide(&[])]);
+    composite::per_route(composite::first_match([(has_cookie, script)]))
+}
 
 /// Returns the action that runs the filter of a policy.
 pub(super) fn check(policy: &Authentication) -> OnMatch {

@@ -125,6 +125,9 @@ impl Combination {
                     cause,
                 }));
         }
+        let in_effect = policies.authentication.as_deref();
+        policies.hidden_credentials =
+            protection::hidden_credentials(&listener.attached, &merged, in_effect);
         // Such a fault usually only follows from the failed authentication.
         if result
             .faults

@@ -50,6 +50,12 @@ pub(crate) fn for_host(
         result.guard_paths(host, &protected, Gain::Policy);
     }
     let guards = &mut result.guards;
+    // The routes that lack the listener's login have its cookies among their hidden credentials.
+    guards.hides_login_cookies = host.policies.login().is_none()
+        && host
+            .routes
+            .iter()
+            .any(|route| route.rule.policies.login().is_some());
     guards.removes_aliases = rules.removes_aliases;
     if rules.removes_aliases && !protected.is_empty() {
         let conditions = host.routes.iter().flat_map(|route| &route.matcher.headers);

@@ -8,8 +8,8 @@ use torii_render::slot::{self, SlotFilters};
 use super::*;
 use crate::Examination;
 
-const SLOT: &str = "policies:r:authentication";
-const SEND_SLOT: &str = "X+policies:r:authentication";
+const SLOT: &str = "policies:r:credentials";
+const SEND_SLOT: &str = "X+policies:r:credentials";
 
 /// Builds a configuration in which the first of two routes has this filter of the slot, if any.
 fn with_policy(

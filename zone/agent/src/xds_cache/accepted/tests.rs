@@ -235,7 +235,7 @@ fn crash_during_start_keeps_scopes_and_their_routes() {
 /// Returns a slot, or a table that needs it.
 fn with_filters(type_url: &str, version: &str, filters: SlotFilters) -> Resource {
     if type_url != ROUTE {
-        let slot = slot::render("policies:web:authentication", filters);
+        let slot = slot::render("policies:web:credentials", filters);
         return resource(type_url, &slot.name, version, slot.body.to_vec());
     }
     let mut table = RouteConfiguration::default();
@@ -263,7 +263,7 @@ fn restart_never_serves_table_with_slot_that_lacks_its_filters() {
             let mut config = connected(saved);
             accept(&mut config, listener("1", &[false]));
             config.record_request(&request(ROUTE, &["web"]));
-            config.record_request(&request(EXTENSION, &["policies:web:authentication"]));
+            config.record_request(&request(EXTENSION, &["policies:web:credentials"]));
             config
         };
         let mut first = subscribed(Vec::new());
@@ -273,7 +273,7 @@ fn restart_never_serves_table_with_slot_that_lacks_its_filters() {
         accept(&mut second, with_filters(received, "new", after));
         let (table, slot) = expected;
         assert_eq!(served_after_restart(&mut second, ROUTE, &["web"]), table);
-        let served = served_after_restart(&mut second, EXTENSION, &["policies:web:authentication"]);
+        let served = served_after_restart(&mut second, EXTENSION, &["policies:web:credentials"]);
         assert_eq!(served, slot);
     }
 }

@@ -1,6 +1,6 @@
 //! The Lua filters that do what Envoy's own cannot (decision 053). None of them admits a request.
 
-use torii_ir::edge::{AuthenticationMethod, ID_TOKEN_HEADER, KeyLocation, Login};
+use torii_ir::edge::{AuthenticationMethod, HiddenCredential, ID_TOKEN_HEADER, KeyLocation, Login};
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::extensions::filters::http::lua::v3::Lua;
 use torii_proto::envoy::google::protobuf::value::Kind;
@@ -46,6 +46,32 @@ pub(super) fn select(
     ]);
     let constants = format!("local METHOD, CREDENTIAL = '{METHOD_HEADER}', '{CREDENTIAL_HEADER}'");
     filter(&constants, include_str!("select.lua"), context)
+}
+
+/// Returns the filter that removes the cookies of logins and `credentials`.
+pub(super) fn hide(credentials: &[HiddenCredential]) -> TypedExtensionConfig {
+    let [mut headers, mut parameters, mut cookies] = [const { Vec::new() }; 3];
+    for credential in credentials {
+        let HiddenCredential::At(location, scheme) = credential else {
+            continue;
+        };
+        let (list, name) = match location {
+            KeyLocation::Header(name) => (&mut headers, name),
+            KeyLocation::Query(name) => (&mut parameters, name),
+            KeyLocation::Cookie(name) => (&mut cookies, name),
+        };
+        let fields = vec![("name", text(name)), ("scheme", text(scheme))];
+        list.push(Value {
+            kind: Some(Kind::StructValue(object(fields))),
+        });
+    }
+    let list = |values| Kind::ListValue(ListValue { values });
+    let context = object(vec![
+        ("headers", list(headers)),
+        ("parameters", list(parameters)),
+        ("cookies", list(cookies)),
+    ]);
+    filter("", include_str!("hide.lua"), context)
 }
 
 fn place(location: &KeyLocation, method: Option<&AuthenticationMethod>) -> Value {
