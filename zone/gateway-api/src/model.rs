@@ -237,6 +237,8 @@ pub struct ResolvedRule {
     pub matches: Vec<ResolvedMatch>,
     /// If true, only the name, the matches and the policies are set, and requests that match fail with 500.
     pub is_invalid: bool,
+    /// Whether it is invalid, and a filter or policy may have refused some of its requests.
+    pub is_closed: bool,
     /// Edits of the request. Values are literal.
     pub request: HeaderEdits,
     /// Edits of the response.

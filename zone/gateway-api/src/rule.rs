@@ -45,34 +45,44 @@ impl CheckedRules {
                 for (index, rule) in rules.iter().enumerate() {
                     backends.enter_rule(rule.name.as_deref());
                     let name = rule.name.as_deref();
-                    let is_protected = || {
+                    let is_protected = |backends: &mut RouteBackends<'_, '_>| {
                         unknown(index).is_some()
                             || is_protected(name, &rule.filters, &rule.backend_refs, backends)
                     };
-                    let matches =
-                        checked.matches(&rule.matches, is_protected, matches::http, widen::http);
+                    let matches = checked.matches(
+                        &rule.matches,
+                        || is_protected(backends),
+                        matches::http,
+                        widen::http,
+                    );
                     checked.add(matches, unknown(index), |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)?;
                         timeouts_and_retry(resolved, rule, field)
                     });
+                    checked.close_last(|| is_protected(backends));
                 }
             }
             RuleSpecs::Grpc(rules) => {
                 for (index, rule) in rules.iter().enumerate() {
                     let name = rule.name.as_deref();
-                    let is_protected = || {
+                    let is_protected = |backends: &mut RouteBackends<'_, '_>| {
                         unknown(index).is_some()
                             || is_protected(name, &rule.filters, &rule.backend_refs, backends)
                     };
-                    let matches =
-                        checked.matches(&rule.matches, is_protected, matches::grpc, widen::grpc);
+                    let matches = checked.matches(
+                        &rule.matches,
+                        || is_protected(backends),
+                        matches::grpc,
+                        widen::grpc,
+                    );
                     checked.add(matches, unknown(index), |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)
                     });
+                    checked.close_last(|| is_protected(backends));
                 }
             }
             RuleSpecs::Stream(rules) => {
@@ -160,6 +170,13 @@ impl CheckedRules {
             }
         }
         matches
+    }
+
+    /// Marks the last rule as closed if it is invalid and `is_protected`.
+    fn close_last(&mut self, is_protected: impl FnOnce() -> bool) {
+        if let Some(rule) = self.rules.last_mut() {
+            rule.is_closed = rule.is_invalid && is_protected();
+        }
     }
 
     /// Adds the next rule. `unknown` describes a field that it cannot be served without.

@@ -353,6 +353,18 @@ pub struct Rule {
     pub action: Action,
 }
 
+impl Rule {
+    /// Returns whether it gives a direct response with a status from 400 to 499, or is
+    /// [closed](Protection::is_closed).
+    pub fn denies(&self) -> bool {
+        matches!(&self.action, Action::Respond(response) if (400..500).contains(&response.status))
+            || self
+                .protection
+                .as_ref()
+                .is_some_and(|known| known.is_closed)
+    }
+}
+
 /// What happens to a request that matches a route.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -379,11 +391,6 @@ impl Action {
             backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
         });
         targets.filter_map(Target::valid_cluster)
-    }
-
-    /// Returns whether it is a direct response with a status from 400 to 499.
-    pub fn denies(&self) -> bool {
-        matches!(self, Self::Respond(response) if (400..500).contains(&response.status))
     }
 }
 

@@ -201,7 +201,7 @@ fn apply(
     }
     let mut rule = ir::Rule::clone(&route.rule);
     rule.policies = combination.policies.clone();
-    rule.protection = combination.protection.clone();
+    rule.protection = rule.protection.or_else(|| combination.protection.clone());
     let is_grpc = matches!(&rule.action, Action::Forward(to) if to.grpc || to.backends.iter().all(|backend| is_grpc(backend.target.cluster())));
     let leads_to_https = matches!(&rule.action, Action::Redirect(to) if to.scheme.as_deref() == Some("https"))
         && combination.response.is_none();
@@ -226,9 +226,13 @@ fn apply(
             "{} cannot be enforced: {}",
             first.source.resource, first.message
         );
-        if let Some(protection) = &mut rule.protection {
-            Arc::make_mut(protection).withheld_clusters = rule.action.clusters().cloned().collect();
-        }
+        let protection = Arc::make_mut(rule.protection.get_or_insert_default());
+        protection.withheld_clusters = rule.action.clusters().cloned().collect();
+        // The filter may have been meant to deny.
+        protection.is_closed |= combination
+            .faults
+            .iter()
+            .any(|fault| fault.source.resource.kind == "HTTPRouteFilter");
         rule.action = Action::Fail(ir::FailedRule {
             status: 500,
             reason,

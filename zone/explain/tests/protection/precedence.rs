@@ -109,7 +109,8 @@ fn weaker_credentials_do_not_open_protected_path() {
 
 #[test]
 fn filters_protect_like_policies() {
-    let denial = "{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {status: 403}}}";
+    let denial =
+        "{type: HTTPRouteFilter, name: deny.ns, spec: {directResponse: {statusCode: 403}}}";
     let filter = json!({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "HTTPRouteFilter", "name": "deny"}});
     let denying = |path| {
         route(
@@ -128,6 +129,19 @@ fn filters_protect_like_policies() {
         "HTTPRoute",
         &[denial, &denying("/"), app],
         "b.com/ 403, a.com/ 200",
+    );
+
+    let invalid = denial.replace("statusCode", "status");
+    expect_in_any_order(
+        "HTTPRoute",
+        &[&invalid, &denying("/admin"), app],
+        "a.com/admin 500, a.com/ 200",
+    );
+    // The filter is missing.
+    expect_in_any_order(
+        "HTTPRoute",
+        &[&denying("/admin"), app],
+        "a.com/admin 500, a.com/ 200",
     );
 
     let service =

@@ -39,6 +39,7 @@ impl ClosedRoute {
                 name: rule.name.take(),
                 matches: std::mem::take(&mut rule.matches),
                 is_invalid: true,
+                is_closed: true,
                 ..ResolvedRule::default()
             };
         }

@@ -16,6 +16,8 @@ pub struct Protection {
     pub waived: Vec<Arc<AccessCheck>>,
     /// The clusters that the rule would forward to, if it fails because of a policy.
     pub withheld_clusters: Vec<Arc<str>>,
+    /// Whether it fails in place of a restriction whose backends or effect are not known.
+    pub is_closed: bool,
 }
 
 /// A policy or filter that decides who may send a request. A limit is none.

@@ -209,7 +209,7 @@ fn gain(route: &ir::Route, other: &ir::Route) -> Gain {
     let mut restrictions = policies.restrictions();
     if restrictions.any(|source| kept.restrictions().all(|other| other != source)) {
         Gain::Policy
-    } else if action.denies()
+    } else if route.rule.denies()
         // It may stand for a restriction that is invalid or lost.
         || matches!(action, Action::Fail(_))
         || has_maintenance(route) && !has_maintenance(other)

@@ -49,7 +49,7 @@ pub(crate) fn protect(
     let mut index = None;
     for (position, route) in host.routes.iter().enumerate() {
         let is_common = |check| common.iter().any(|other| Arc::ptr_eq(other, check));
-        if route.rule.action.denies() || !route.checks().iter().all(is_common) {
+        if route.rule.denies() || !route.checks().iter().all(is_common) {
             let paths = host.routes.iter().map(|route| &route.matcher.path);
             let index = index.get_or_insert_with(|| PathIndex::new(paths));
             let search = Search {
@@ -149,13 +149,13 @@ impl<'a> Search<'a> {
         if !is_too_complex {
             let asks_for_path = is_narrower(&whole.matcher.path, path, steps)
                 // A denial of the same path is a default, such as that for unknown hosts.
-                || route.rule.action.denies() && is_within(&whole.matcher.path, path, steps);
+                || route.rule.denies() && is_within(&whole.matcher.path, path, steps);
             if asks_for_path || !has_path([path, &rival.matcher.path], &[], steps) {
                 return None;
             }
         }
         if namespace(route) != namespace(rival) {
-            if !route.rule.action.denies() {
+            if !route.rule.denies() {
                 self.report_other_namespace(avoided, whole, report);
             }
             return None;
@@ -225,8 +225,8 @@ impl<'a> Search<'a> {
 fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
     let mut reached = other.rule.action.clusters().peekable();
     reached.peek()?;
-    if let Action::Respond(response) = &route.rule.action {
-        return route.rule.action.denies().then_some(&response.source);
+    if route.rule.denies() {
+        return Some(&route.source);
     }
     let check = route.checks().iter().find(|check| other.lacks(check))?;
     let withheld = route.rule.protection.iter();
@@ -236,7 +236,7 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
         let service = service_of_cluster(cluster);
         backends
             .iter()
-            .any(|own| service_of_cluster(own) == service)
+            .any(|backend| service_of_cluster(backend) == service)
     };
     reached.any(is_backend).then_some(&check.source)
 }

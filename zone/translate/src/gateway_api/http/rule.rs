@@ -68,7 +68,12 @@ pub(super) fn translate(
             request: rule.request.clone(),
             response: rule.response.clone(),
             policies: ir::HttpPolicies::none(),
-            protection: None,
+            protection: rule.is_closed.then(|| {
+                Arc::new(ir::edge::Protection {
+                    is_closed: true,
+                    ..ir::edge::Protection::default()
+                })
+            }),
             action: match &rule.redirect {
                 Some(spec) => Action::Redirect(redirect(spec, listener)),
                 None => Action::Fail(failure(rule, grpc)),
