@@ -153,9 +153,43 @@ impl<'a> ObjectCharges<'a> {
             if !charge.hosts.is_empty() {
                 self.add_inherited(gateway, &charge, &listeners, &route.hostnames);
                 let policies = self.route_policies(&route, parent);
+                self.add_sessions(gateway, &charge, &route, &policies);
                 self.add(gateway, charge, policies);
             }
         }
+    }
+
+    /// Charges the routes that session persistence adds to splits, each of which repeats the route's `policies`.
+    /// The route pays for the policy of another namespace, and otherwise the newer of the two.
+    fn add_sessions(
+        &mut self,
+        gateway: &ResourceKey,
+        charge: &Charge,
+        route: &RouteCost,
+        policies: &[(&PolicyCost, usize)],
+    ) {
+        let mut inherited = [gateway, &charge.parent]
+            .into_iter()
+            .flat_map(|parent| self.index.policies_of(parent));
+        let sessions = policies.iter().filter(|(policy, _)| policy.keeps_sessions);
+        let payer = match sessions.map(|(policy, _)| &policy.age).min() {
+            Some(age) => std::cmp::max(&charge.payer, age),
+            None if inherited.any(|policy| policy.keeps_sessions) => &charge.payer,
+            None => return,
+        };
+        let mut per_host = route.sessions;
+        for (policy, _) in policies.iter().filter(|(policy, _)| !policy.keeps_sessions) {
+            per_host = per_host.plus(policy.per_match.times(route.session_routes));
+        }
+        let charges = self.by_gateway.entry(gateway.clone()).or_default();
+        charges.push(Charge {
+            per_host,
+            ..Charge::new(
+                payer.clone(),
+                charge.parent.clone(),
+                Arc::clone(&charge.hosts),
+            )
+        });
     }
 
     /// Charges a route for the pages and keys of its parents in other namespaces, because each of its

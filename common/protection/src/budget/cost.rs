@@ -25,6 +25,8 @@ const MATCH: GatewayCost = config(2_560);
 const FILTER: GatewayCost = config(3 << 10);
 /// A Lua filter of an AuthenticationPolicy, without the VM that all share.
 const SCRIPT: GatewayCost = config(24 << 10);
+/// What a route that keeps a session with one backend adds to its match, mostly for two cookie expressions.
+const SESSION_ROUTE: GatewayCost = config(6 << 10);
 const LIST_ITEM: GatewayCost = config(576);
 /// The most that a route lists to remove the spellings of one header with `_` (decision 052).
 const HEADER_ALIASES: GatewayCost = config(8 << 10);
@@ -121,6 +123,10 @@ pub(super) struct RouteCost {
     pub(super) rules: Vec<(Option<String>, usize)>,
     /// The policies that filters name, each with the number of matches of the rule.
     pub(super) filters: Vec<(ResourceKey, usize)>,
+    /// How many routes session persistence adds: two for each backend of a split, for each of its matches.
+    pub(super) session_routes: usize,
+    /// What they cost on each virtual host, without their policies.
+    pub(super) sessions: GatewayCost,
     /// Whether a filter or an unknown field may refuse requests.
     pub(super) may_refuse: bool,
 }
@@ -141,11 +147,13 @@ impl RouteCost {
                     .unwrap_or_else(|| vec![api::HttpRule::default()])
                 {
                     let count = rule.matches.len().max(1);
+                    let before = cost.served;
                     for spec in or_any(rule.matches) {
                         cost.add_match(&json!(spec), matches::http(0, &spec).ok());
                     }
                     cost.served = cost.served.plus(of_value(&json!(rule.retry)).times(count));
                     cost.add_action(&rule.filters, &rule.backend_refs, count, meta);
+                    cost.add_sessions(before, &rule.backend_refs, count);
                     cost.rules.push((rule.name, count));
                 }
             }
@@ -154,10 +162,12 @@ impl RouteCost {
                 cost.hostnames = route.hostnames;
                 for rule in route.rules {
                     let count = rule.matches.len().max(1);
+                    let before = cost.served;
                     for spec in or_any(rule.matches) {
                         cost.add_match(&json!(spec), matches::grpc(0, &spec).ok());
                     }
                     cost.add_action(&rule.filters, &rule.backend_refs, count, meta);
+                    cost.add_sessions(before, &rule.backend_refs, count);
                     cost.rules.push((rule.name, count));
                 }
             }
@@ -170,6 +180,25 @@ impl RouteCost {
             _ => cost.add_streams(api::UDPRoute::decode(&resource.spec).ok()?.rules),
         }
         Some(cost)
+    }
+
+    /// Adds the copies of the last rule, which has `count` matches. `before` is the cost without that rule.
+    fn add_sessions(
+        &mut self,
+        before: GatewayCost,
+        backends: &[api::HttpBackendRef],
+        count: usize,
+    ) {
+        if backends.len() < 2 {
+            return;
+        }
+        // A copy has all of its match but the other backends.
+        let others = LIST_ITEM.times(backends.len() - 1).times(count);
+        let rule = self.served.minus(before).minus(others);
+        let copies = 2 * backends.len();
+        self.session_routes += copies * count;
+        let copy = rule.plus(SESSION_ROUTE.times(count));
+        self.sessions = self.sessions.plus(copy.times(copies));
     }
 
     fn add_streams(&mut self, rules: Vec<api::StreamRule>) {
@@ -301,6 +330,7 @@ pub(super) struct PolicyCost {
     pub(super) restricts: bool,
     /// Whether it restricts only some of the routes of its listeners.
     pub(super) has_exceptions: bool,
+    pub(super) keeps_sessions: bool,
 }
 
 impl PolicyCost {
@@ -315,6 +345,7 @@ impl PolicyCost {
             pages: config(0),
             restricts: PolicyFields::of(resource).role() > FieldRole::Setting,
             has_exceptions: false,
+            keeps_sessions: kind == "SessionPersistencePolicy",
         };
         if kind == ACME_CERTIFICATE {
             if let Ok(spec) = edge::ACMECertificate::decode(&resource.spec)
@@ -346,9 +377,12 @@ impl PolicyCost {
             cost.add_spec(&spec, resource);
         }
         for target in edge::targets(resource) {
-            // The policies of a Gateway matter only if they protect some routes, or add to each host.
+            // The policies of a Gateway matter only if they protect some routes, or add to each host or route.
             if !target.is_kuma()
-                && (target.reference.kind != "Gateway" || cost.has_exceptions || cost.has_values())
+                && (target.reference.kind != "Gateway"
+                    || cost.has_exceptions
+                    || cost.has_values()
+                    || cost.keeps_sessions)
             {
                 let key = stored_key(&target.reference.kind, &target.reference.name, meta);
                 cost.targets.push((key, target.reference.section_name));

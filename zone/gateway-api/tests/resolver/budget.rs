@@ -238,3 +238,37 @@ fn invalid_limit_leaves_default_and_is_reported() {
             .holds()
     );
 }
+
+#[test]
+fn split_with_sessions_pays_for_each_backend() {
+    let matches: Vec<_> = (0..64)
+        .map(|index| format!("{{path: {{value: /{index}}}}}"))
+        .collect();
+    let backends: Vec<_> = (0..16)
+        .map(|index| format!("{{name: app{index}, port: 80}}"))
+        .collect();
+    let split = route("a.com, b.com", &matches.join(", ")).replace(
+        "]}]",
+        &format!("], backendRefs: [{}]}}]", backends.join(", ")),
+    );
+    for (policy, target) in [
+        (
+            "SessionPersistencePolicy shop/sticky 2",
+            "{kind: HTTPRoute, name: old}",
+        ),
+        (
+            "SessionPersistencePolicy infra/sticky 2",
+            "{kind: Gateway, name: edge}",
+        ),
+    ] {
+        let mut zone = with_budget("config", "96Mi");
+        zone.put(OLD, &split);
+        let without = used(&zone).config_bytes;
+        zone.put(policy, &format!("targetRefs: [{target}]"));
+        // Envoy 1.40 needs 29 MiB more.
+        let added = (used(&zone).config_bytes - without) >> 20;
+        assert!((29..60).contains(&added), "{policy}: {added} MiB");
+        zone.remove(policy);
+        assert_eq!(used(&zone).config_bytes, without);
+    }
+}
