@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tokio::sync::MutexGuard;
 use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessVerb, Principal, Target};
 use torii_protection::{
@@ -32,6 +33,7 @@ const HIDDEN_LOSS: &str = "removes a restriction that you may not read from some
 pub struct Protection {
     mode: Mode,
     indexed: Mutex<Option<(View, ProtectionIndex)>>,
+    queue: tokio::sync::Mutex<()>,
 }
 
 impl Protection {
@@ -40,7 +42,24 @@ impl Protection {
         Self {
             mode,
             indexed: Mutex::default(),
+            queue: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Waits for this node's earlier writes of routes, gateways and restrictions, because two that are each
+    /// safe can together open requests. Plan and commit the write before dropping the result. Returns `None`
+    /// at once if no restriction can depend on a write of `kinds`.
+    pub async fn wait_for_turn(
+        &self,
+        view: &View,
+        kinds: &BTreeSet<&str>,
+    ) -> Option<MutexGuard<'_, ()>> {
+        if !has_restrictions(view, |kind| kinds.contains(kind))
+            || !ProtectionIndex::kinds().any(|kind| kinds.contains(kind))
+        {
+            return None;
+        }
+        Some(self.queue.lock().await)
     }
 
     /// Returns what to store with `changes` that cannot be refused, so that they open no request.
@@ -55,14 +74,12 @@ impl Protection {
         changes: &[Change],
         is_confirmed: &dyn Fn(&Resource) -> bool,
     ) -> Decision {
-        let is_stored = RESTRICTION_KINDS
-            .iter()
-            .any(|kind| view.list(kind).next().is_some());
-        if !is_stored
-            && !changes
+        let is_written = |kind: &str| {
+            changes
                 .iter()
-                .any(|change| RESTRICTION_KINDS.contains(&change.key.kind.as_str()))
-        {
+                .any(|change| change.key.kind.as_str() == kind)
+        };
+        if !has_restrictions(view, is_written) {
             *self.indexed.lock().unwrap_or_else(PoisonError::into_inner) = None;
             return Decision::default();
         }
@@ -130,6 +147,12 @@ impl Protection {
         });
         changes.collect()
     }
+}
+
+/// Returns whether the store has a restriction, or a write has one.
+fn has_restrictions(view: &View, is_written: impl Fn(&str) -> bool) -> bool {
+    let mut kinds = RESTRICTION_KINDS.into_iter();
+    kinds.any(|kind| view.list(kind).next().is_some() || is_written(kind))
 }
 
 /// Resources by their keys. `None` stands for a deleted one.

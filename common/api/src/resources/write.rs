@@ -6,11 +6,13 @@
 mod dry_run;
 mod prune;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
 use torii_auth::{AccessPolicy, Principal};
+use torii_protection::ROUTE_KINDS;
 use torii_resource::edge::OnUnprotected;
 use torii_resource::kinds::{ExternalService, RateLimit, access_role};
 use torii_resource::meta::label;
@@ -67,6 +69,8 @@ pub struct CommittedWrite {
 /// Maximum number of attempts per write. The first may use this node's local state, and the rest
 /// use linearizable reads.
 const MAX_ATTEMPTS: usize = 6;
+/// How long a write waits for earlier ones that could together open requests.
+const MAX_QUEUE_TIME: Duration = Duration::from_secs(30);
 const TOO_MANY_CONFLICTS: &str =
     "too many concurrent changes to the same resources; nothing was stored. Try again";
 
@@ -228,8 +232,23 @@ pub(crate) async fn commit_all(
     metadata: &MetadataUpdates,
 ) -> Result<Vec<CommittedWrite>, BatchError> {
     let pruning = owner.filter(|owner| owner.prune);
+    let mut kinds: BTreeSet<&str> = intents
+        .iter()
+        .map(|intent| intent.key().kind.as_str())
+        .collect();
+    if pruning.is_some() {
+        kinds.extend(ROUTE_KINDS);
+    }
+    let local = api.store.view();
+    let turn = tokio::time::timeout(MAX_QUEUE_TIME, api.protection.wait_for_turn(&local, &kinds));
+    let mut turn = turn.await.map_err(|_| {
+        Problem::unavailable(
+            "earlier writes of routes and policies have not finished; nothing was changed",
+        )
+    })?;
     for attempt in 0..MAX_ATTEMPTS {
-        let use_latest = attempt > 0 || pruning.is_some() || needs_latest_state(intents);
+        let use_latest =
+            attempt > 0 || turn.is_some() || pruning.is_some() || needs_latest_state(intents);
         let view = if use_latest {
             api.store.linearizable().await.map_err(read_error)?
         } else {
@@ -272,6 +291,7 @@ pub(crate) async fn commit_all(
         };
         match proposed {
             Ok(committed) => {
+                turn.take();
                 let written = committed_writes(intents, &view, &committed);
                 for (intent, write) in intents.iter().zip(&written) {
                     torii_audit::note::change(intent.key(), write.outcome);

@@ -167,6 +167,27 @@ async fn write_that_uncovers_requests_is_refused() {
 }
 
 #[tokio::test]
+async fn concurrent_writes_cannot_together_uncover_requests() {
+    for kind in KINDS {
+        let fixture = protected(kind).await;
+        let admin = User::admin(&fixture);
+        let both =
+            policy(kind, "admin").replace("}], ", &format!("}}, {{kind: {kind}, name: copy}}], "));
+        admin
+            .applies(&format!("{}\n---\n{both}", route(kind, "copy", "/admin")))
+            .await;
+        let [first, second] = ["admin", "copy"].map(|name| route(kind, name, "/other"));
+        let (first, second) = tokio::join!(
+            admin.call("PUT", "/torii/resources", Some(&first)),
+            admin.call("PUT", "/torii/resources", Some(&second)),
+        );
+        let mut statuses = [first.status.as_u16(), second.status.as_u16()];
+        statuses.sort_unstable();
+        assert_eq!(statuses, [200, 409], "{kind}");
+    }
+}
+
+#[tokio::test]
 async fn confirmed_write_closes_nothing_and_is_audited() {
     for kind in KINDS {
         let fixture = protected(kind).await;
