@@ -13,6 +13,7 @@
 //!   and `account.rs` in `budget`.
 
 pub mod budget;
+mod harmless;
 mod index;
 mod listener;
 mod loss;

@@ -20,7 +20,8 @@ pub enum LossCause {
     Fallthrough,
     /// A route asks for them in its own right, for example with a more specific match.
     Takeover,
-    /// A policy was changed or deleted. This needs no confirmation.
+    /// A policy was changed or deleted or exempts the route, or they lose only a limit. This needs no
+    /// confirmation.
     PolicyChange,
 }
 
@@ -204,7 +205,7 @@ impl Search<'_> {
         old.rule.filters.contains(policy.key())
             && matches_of(self.after, &old.rule.route).any(|new| {
                 new.requests == old.requests
-                    && !new.rule.is_redirect
+                    && !new.rule.answers_itself
                     && !self
                         .after
                         .restrictions(new)
@@ -237,7 +238,7 @@ impl Search<'_> {
         }
         for new in matches_of(self.after, route) {
             if new.requests.matcher == old.requests.matcher
-                && !new.rule.is_redirect
+                && !new.rule.answers_itself
                 && matches_of(self.before, route)
                     .all(|entry| entry.requests.port != new.requests.port)
                 && !missing_checks(policy, &self.after.restrictions(new)).is_empty()
@@ -257,7 +258,7 @@ impl Search<'_> {
         found: &mut Comparison,
     ) -> Result<(), TooComplex> {
         let policies = self.before.restrictions(old);
-        if policies.is_empty() || new.rule.is_redirect {
+        if policies.is_empty() || new.rule.answers_itself {
             return Ok(());
         }
         let remaining = self.restrictions(self.after, new)?;
@@ -275,6 +276,9 @@ impl Search<'_> {
             let Some(shared) = self.taken(&old.requests, Some(old), new)? else {
                 return Ok(());
             };
+            if self.is_other_service(old, new)? || self.is_kept_by_zone(old, policy, new)? {
+                continue;
+            }
             let cause = if is_same || !self.still_names(old, policy) {
                 LossCause::PolicyChange
             } else if self.lost_listener(old, policy).is_some()
@@ -282,7 +286,7 @@ impl Search<'_> {
             {
                 continue;
             } else if new.is_more_specific_than(&old.requests) {
-                self.takeover(new, policy)
+                self.takeover(new, policy, &old.requests)?
             } else {
                 found.lost.push(LostMatch {
                     policy: policy.key().clone(),
@@ -302,20 +306,27 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns the cause of a loss to a more specific match. To add an exempt route is no side effect.
-    pub(crate) fn takeover(&self, new: &RouteMatch, policy: &Restriction) -> LossCause {
-        let has_exempt_rule = |index: &ProtectionIndex| {
-            index
-                .policies
-                .get(policy.key())
-                .is_some_and(|version| version.exempts(&new.rule))
-                && matches_of(index, &new.rule.route).any(|entry| entry.rule.name == new.rule.name)
+    /// Returns the cause of a loss of some of `requests` to a more specific match. To add an exempt route, or a
+    /// narrower path to one, is no side effect.
+    pub(crate) fn takeover(
+        &self,
+        new: &RouteMatch,
+        policy: &Restriction,
+        requests: &Requests,
+    ) -> Result<LossCause, TooComplex> {
+        let exempts = |index: &ProtectionIndex| {
+            let version = index.policies.get(policy.key());
+            version.is_some_and(|version| version.exempts(&new.rule))
         };
-        if has_exempt_rule(self.after) && !has_exempt_rule(self.before) {
+        let was_exempt =
+            exempts(self.before) && matches_of(self.before, &new.rule.route).next().is_some();
+        let is_deliberate =
+            exempts(self.after) && (!was_exempt || self.is_narrower(&new.requests, requests)?);
+        Ok(if is_deliberate || policy.is_limit() {
             LossCause::PolicyChange
         } else {
             LossCause::Takeover
-        }
+        })
     }
 
     /// Reports the more specific matches that newly serve some of the requests which `policy` keeps `closed`.
@@ -326,7 +337,7 @@ impl Search<'_> {
         losses: &mut BTreeSet<Loss>,
     ) -> Result<(), TooComplex> {
         let is_ahead =
-            |entry: &RouteMatch| !entry.rule.is_redirect && entry.is_more_specific_than(closed);
+            |entry: &RouteMatch| !entry.rule.answers_itself && entry.is_more_specific_than(closed);
         for new in self.overlapping(self.after, closed, true)? {
             if !is_ahead(new)
                 || missing_checks(policy, &self.restrictions(self.after, new)?).is_empty()
@@ -348,7 +359,7 @@ impl Search<'_> {
                 });
             if !was_served {
                 losses.insert(Loss::new(
-                    self.takeover(new, policy),
+                    self.takeover(new, policy, closed)?,
                     policy,
                     &shared,
                     &new.rule.route,
@@ -368,13 +379,14 @@ impl Search<'_> {
         let requests = &new.requests;
         for other in self.overlapping(self.after, requests, false)? {
             let is_shadowing = other.precedes(new)
-                && !other.rule.is_redirect
+                && !other.rule.answers_itself
                 && other.listener == new.listener
                 && covers_path(&other.requests.matcher.path, &requests.matcher.path)
                 && implies_conditions([&requests.matcher; 2], &other.requests.matcher);
             if !is_shadowing
                 || missing_checks(policy, &self.restrictions(self.after, other)?).is_empty()
                 || self.taken(requests, None, other)?.is_none()
+                || self.is_kept_by_zone(new, policy, other)?
             {
                 continue;
             }

@@ -76,6 +76,11 @@ impl Restriction {
             || check == CREDENTIALS_OR_ADDRESS && self.checks.contains(CREDENTIALS)
     }
 
+    /// Returns whether it limits requests, and does not decide who may send them.
+    pub(crate) fn is_limit(&self) -> bool {
+        ["BodyLimitPolicy", "RateLimitPolicy"].contains(&self.key().kind.as_str())
+    }
+
     pub(crate) fn confirmation(&self) -> Option<&str> {
         self.resource.label(label::ALLOW_UNPROTECTED)
     }

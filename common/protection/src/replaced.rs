@@ -53,7 +53,7 @@ impl Search<'_> {
                 .collect();
             for port in ports {
                 for entry in matches {
-                    if *entry.listener == *new && !entry.rule.is_redirect {
+                    if *entry.listener == *new && !entry.rule.answers_itself {
                         self.compare_with_port(entry, port, losses)?;
                     }
                 }
@@ -107,7 +107,7 @@ impl Search<'_> {
                     && let Some(shared) = self.taken(&old.requests, Some(old), new)?
                 {
                     let cause = if self.still_names(old, policy) {
-                        self.takeover(new, policy)
+                        self.takeover(new, policy, &old.requests)?
                     } else {
                         LossCause::PolicyChange
                     };

@@ -439,7 +439,7 @@ impl<'a> Search<'a> {
             );
         }
         for other in self.overlapping(self.after, requests, true)? {
-            if !other.rule.is_redirect
+            if !other.rule.answers_itself
                 && !is_decided(other.rule.is_global)
                 && !other.is_more_specific_than(requests)
                 && !self

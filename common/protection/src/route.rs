@@ -1,5 +1,6 @@
 //! The matches of all route APIs, in one form.
 
+mod backends;
 pub(crate) mod gateway_api;
 mod kuma;
 
@@ -17,6 +18,7 @@ use torii_resource::{Resource, ResourceKey, Stamp};
 
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
+use backends::Backends;
 
 /// The kinds of routes that a restriction can target.
 pub const ROUTE_KINDS: [&str; 6] = [
@@ -53,8 +55,10 @@ pub(crate) struct Rule {
     pub(crate) name: Option<String>,
     /// The policies that its filters name.
     pub(crate) filters: Vec<ResourceKey>,
-    /// A redirect gives access to nothing.
-    pub(crate) is_redirect: bool,
+    /// A redirect, or a rule without backends, gives access to nothing.
+    pub(crate) answers_itself: bool,
+    /// Not known for Kuma's kinds.
+    pub(crate) backends: Backends,
     /// Of two equally specific matches, that of the smaller wins, and then the earlier in its route.
     pub(crate) tie_break: TieBreak,
     /// For a MeshHTTPRoute: rules with the same list are merged, and so are their policies.
@@ -223,7 +227,8 @@ impl Rule {
             is_global: meta.is_global,
             name: None,
             filters: Vec::new(),
-            is_redirect: false,
+            answers_itself: false,
+            backends: Backends::default(),
             tie_break,
             merged_by: Vec::new(),
         }

@@ -41,7 +41,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn spend(&self, steps: usize) -> Result<(), TooComplex> {
+    pub(crate) fn spend(&self, steps: usize) -> Result<(), TooComplex> {
         self.steps_left
             .set(self.steps_left.get().saturating_sub(steps));
         if self.steps_left.get() == 0 {
@@ -120,13 +120,20 @@ impl<'a> Search<'a> {
             // The ports differ if one gateway replaces another.
             shared.port.clone_from(&entry.requests.port);
             for other in self.preceding(index, entry, &shared, both, &proxy_tags)? {
-                // A redirect takes requests without a confirmation, so they still count as protected.
-                if !(is_earlier && other.rule.is_redirect) {
+                if !(is_earlier && self.leaves_protected(entry, other)?) {
                     taken.push(&other.requests.matcher.path);
                 }
             }
         }
         Ok(self.has_path(both, &taken)?.then_some(shared))
+    }
+
+    /// Returns whether the requests of `old` counted as protected before the change, although `other` had
+    /// precedence. A zone kept them from it, or it took them without a confirmation.
+    fn leaves_protected(&self, old: &RouteMatch, other: &RouteMatch) -> Result<bool, TooComplex> {
+        Ok(other.rule.answers_itself
+            || self.is_other_service(old, other)?
+            || self.keeps_requests(self.before, old, other)?)
     }
 
     /// Returns the matches that come before `entry` for those of `requests` that meet `both`, on a proxy with these tags.
@@ -154,12 +161,12 @@ impl<'a> Search<'a> {
         Ok(found)
     }
 
-    /// Returns whether a match that was served before the change got any request, or would have without redirects.
+    /// Returns whether a match that was served before the change got any request, or [counts as if](Self::leaves_protected).
     pub(crate) fn served_before(&self, old: &RouteMatch) -> Result<bool, TooComplex> {
         let both = [&old.requests.matcher; 2];
         let mut taken = Vec::new();
         for other in self.preceding(self.before, old, &old.requests, both, &old.proxy_tags)? {
-            if !other.rule.is_redirect {
+            if !self.leaves_protected(old, other)? {
                 taken.push(&other.requests.matcher.path);
             }
         }
@@ -181,8 +188,8 @@ impl<'a> Search<'a> {
                     .iter()
                     .any(|applied| applied.is_like(policy))
             };
-            let takes_over =
-                !other.rule.is_redirect && compare_specificity(&other.requests, requests).is_lt();
+            let takes_over = !other.rule.answers_itself
+                && compare_specificity(&other.requests, requests).is_lt();
             if covers(&other.requests.hostname, &requests.hostname)
                 && implies_conditions(both, &other.requests.matcher)
                 && self.after.serves(other, &requests.hostname)

@@ -7,7 +7,7 @@ use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, match
 use torii_resource::tags::Tags;
 use torii_resource::{JsonKind as _, ResourceKey};
 
-use super::{ANY, Attachment, Route, Rule, TieBreak};
+use super::{ANY, Attachment, Backends, Route, Rule, TieBreak};
 use crate::index::ProtectionIndex;
 use crate::listener::{Listener, Selection};
 
@@ -26,7 +26,12 @@ impl Route {
                         or_any(rule_spec.matches).filter_map(|spec| matches::http(0, &spec).ok());
                     let matchers = valid.map(|found| (MatchKind::HttpRoute, found.matcher));
                     rules.push((
-                        rule(meta, rule_spec.name, &rule_spec.filters),
+                        http_rule(
+                            meta,
+                            rule_spec.name,
+                            &rule_spec.filters,
+                            &rule_spec.backend_refs,
+                        ),
                         matchers.collect::<Vec<_>>(),
                     ));
                 }
@@ -42,7 +47,12 @@ impl Route {
                         (MatchKind::GrpcRoute(service, method), found.matcher)
                     });
                     rules.push((
-                        rule(meta, rule_spec.name, &rule_spec.filters),
+                        http_rule(
+                            meta,
+                            rule_spec.name,
+                            &rule_spec.filters,
+                            &rule_spec.backend_refs,
+                        ),
                         matchers.collect::<Vec<_>>(),
                     ));
                 }
@@ -99,6 +109,18 @@ pub(crate) fn or_any<T: Default>(mut specs: Vec<T>) -> impl Iterator<Item = T> {
     specs.into_iter()
 }
 
+fn http_rule(
+    meta: &SourceMeta,
+    name: Option<String>,
+    filters: &[api::Filter],
+    references: &[api::HttpBackendRef],
+) -> Rule {
+    let backends = Backends::of_gateway_api(&meta.name.namespace, references, filters);
+    let mut rule = rule(meta, name, filters);
+    rule.answers_itself |= references.is_empty();
+    Rule { backends, ..rule }
+}
+
 fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rule {
     let policies = filters.iter().filter_map(|filter| {
         let reference = filter
@@ -119,7 +141,7 @@ fn rule(meta: &SourceMeta, name: Option<String>, filters: &[api::Filter]) -> Rul
         namespace: Some(meta.name.namespace.clone()),
         name,
         filters: policies.collect(),
-        is_redirect: filters
+        answers_itself: filters
             .iter()
             .any(|filter| filter.r#type == "RequestRedirect"),
         ..Rule::new(

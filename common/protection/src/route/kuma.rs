@@ -54,7 +54,7 @@ impl Route {
         };
         for spec in &http.rules {
             let rule = Rule {
-                is_redirect: spec
+                answers_itself: spec
                     .filters
                     .iter()
                     .any(|filter| matches!(filter.filter, Some(Filter::Redirect(_)))),
@@ -96,7 +96,7 @@ impl Route {
             for spec in &item.rules {
                 let rule = Rule {
                     namespace: policy.identity.namespace().map(Arc::from),
-                    is_redirect: spec
+                    answers_itself: spec
                         .default
                         .filters
                         .iter()

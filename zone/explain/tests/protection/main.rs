@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod bypass;
+mod harmless;
 mod precedence;
 mod zone;
 
@@ -13,7 +14,7 @@ use torii_protection::{Decision, LossCause};
 
 use zone::{APIS, Zone};
 
-fn with_admin(api: &'static str) -> Zone {
+pub(crate) fn with_admin(api: &'static str) -> Zone {
     let mut zone = Zone::new(api);
     assert_eq!(
         causes(&zone.write("route app a.com /; route admin a.com /admin; policy staff admin")),
@@ -23,7 +24,7 @@ fn with_admin(api: &'static str) -> Zone {
     zone
 }
 
-fn causes(decision: &Decision) -> Vec<LossCause> {
+pub(crate) fn causes(decision: &Decision) -> Vec<LossCause> {
     assert!(!decision.is_incomplete);
     decision.losses.iter().map(|loss| loss.cause).collect()
 }
@@ -182,22 +183,6 @@ fn closed_requests_follow_their_gateway() {
             assert_eq!(causes(&zone.write(&changed)), []);
             zone.expect(&format!("a.com:{port}/admin 500, a.com:{port}/ 200"));
         }
-    }
-}
-
-#[test]
-fn only_a_new_exempt_route_takes_requests_on_purpose() {
-    for api in APIS {
-        let mut zone = Zone::new(api);
-        zone.write("route app a.com /; policy all edge hook");
-        assert_eq!(
-            causes(&zone.write("route hook a.com /hook")),
-            [LossCause::PolicyChange]
-        );
-        assert_eq!(
-            causes(&zone.write("route hook a.com /admin")),
-            [LossCause::Takeover]
-        );
     }
 }
 

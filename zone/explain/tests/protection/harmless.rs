@@ -1,0 +1,73 @@
+//! Changes that need no confirmation, beside similar ones that do.
+
+use serde_json::json;
+use torii_protection::LossCause::{PolicyChange, Takeover};
+
+use crate::precedence::{prefix, route};
+use crate::zone::Zone;
+use crate::{causes, with_admin};
+
+#[test]
+fn exempt_route_may_add_narrower_paths_but_not_take_the_host() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app * /; policy all edge hook");
+    for (change, expected) in [
+        ("route hook a.com /hook", PolicyChange),
+        ("route hook a.com /robots.txt", PolicyChange),
+        ("route hook a.com / renamed", Takeover),
+    ] {
+        assert_eq!(causes(&zone.write(change)), [expected], "{change}");
+    }
+}
+
+#[test]
+fn narrower_route_is_no_loss_until_it_reaches_the_protected_backend() {
+    let other = json!([{"name": "docs", "port": 80}]);
+    for backends in [other, json!([])] {
+        let mut zone = with_admin("HTTPRoute");
+        let docs = route(
+            "docs",
+            &["a.com"],
+            json!({"matches": prefix("/admin/docs"), "backendRefs": backends}),
+        );
+        assert_eq!(causes(&zone.write(&docs)), []);
+        assert_eq!(
+            causes(&zone.write("route docs a.com /admin/docs")),
+            [Takeover]
+        );
+    }
+    // A host may be another name for the Service.
+    let host = json!([{"group": "torii.io", "kind": "Host", "name": "127.0.1.1", "port": 80}]);
+    let docs = route(
+        "docs",
+        &["a.com"],
+        json!({"matches": prefix("/admin/docs"), "backendRefs": host}),
+    );
+    assert_eq!(causes(&with_admin("HTTPRoute").write(&docs)), [Takeover]);
+}
+
+#[test]
+fn narrower_route_may_leave_a_limit() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app a.com /; {type: BodyLimitPolicy, name: small.ns, spec: {targetRefs: [{kind: HTTPRoute, name: app}], maxRequestSize: 1}}");
+    assert_eq!(
+        causes(&zone.write("route uploads a.com /uploads")),
+        [PolicyChange]
+    );
+}
+
+#[test]
+fn route_that_a_zone_keeps_from_protected_requests_is_no_loss() {
+    for change in ["route app a.com /", r"route app * ~.*\.php"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route app * /; route admin * /admin; policy staff admin");
+        assert_eq!(causes(&zone.write(change)), [], "{change}");
+        zone.expect("a.com/admin/x.php 403, a.com/x.php 200");
+        // Without its match, nothing keeps them.
+        let decision = zone.write("-route admin");
+        assert!(
+            !causes(&decision).is_empty() || zone.status("a.com/admin/x.php") != 200,
+            "{change}"
+        );
+    }
+}
