@@ -23,7 +23,9 @@ use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::protection::require_confirmation;
 use crate::resources::read::with_revision;
-use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
+use crate::resources::write::{
+    self, BatchError, CommittedBatch, CommittedWrite, DryRunResult, MetadataUpdates,
+};
 use crate::rollouts::requirements::supersede_warnings;
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
@@ -111,7 +113,9 @@ pub(crate) async fn execute(
         )
         .await;
         match written {
-            Ok(written) => {
+            Ok(CommittedBatch { written, losses }) => {
+                let losses = losses.iter().map(|loss| format!("the change {loss}"));
+                batch.warnings.extend(losses);
                 let outcomes = written.iter().map(|write| (&write.key, write.outcome));
                 batch.add_outcomes(request, &before, outcomes);
                 let mut unassigned = hostnames::conflict_warnings(request, &batch.intents).await;

@@ -294,7 +294,8 @@ pub(crate) fn review(
     }
 }
 
-/// Like [`review`], for a write.
+/// Like [`review`], for a write. Adds the confirmed losses to the actor that the audit log records, and returns
+/// all losses.
 ///
 /// # Errors
 /// See [`require_confirmation`].
@@ -304,11 +305,17 @@ pub(crate) fn enforce(
     view: &View,
     proposal: &mut Proposal,
     delivery: Delivery,
-) -> Result<(), Problem> {
-    require_confirmation(
-        principal,
-        &review(api, principal, view, proposal, delivery).side_effects,
-    )
+) -> Result<Vec<String>, Problem> {
+    let removed = review(api, principal, view, proposal, delivery);
+    require_confirmation(principal, &removed.side_effects)?;
+    if !removed.side_effects.is_empty() {
+        proposal.by = format!(
+            "{}: the change {}",
+            proposal.by,
+            removed.side_effects.join("; it ")
+        );
+    }
+    Ok([removed.side_effects, removed.deliberate].concat())
 }
 
 /// Checks that the caller has confirmed `side_effects`.

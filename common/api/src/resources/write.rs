@@ -113,29 +113,30 @@ pub fn plan_write(
         precondition: request.precondition,
         created: None,
     };
-    let mut proposal = plan_plain_write(api, principal, &api.store.view(), &[intent], None)
+    let (mut proposal, _) = plan_plain_write(api, principal, &api.store.view(), &[intent], None)
         .map_err(first_problem)?;
     proposal.metadata.extend(request.metadata);
     Ok(proposal)
 }
 
-/// Authorizes, checks and plans a write that takes effect at once.
+/// Authorizes, checks and plans a write that takes effect at once. Also returns the restrictions that it
+/// takes from requests.
 fn plan_plain_write(
     api: &Api,
     principal: &Principal,
     view: &View,
     intents: &[WriteIntent],
     owner: Option<&BatchOwner>,
-) -> Result<Proposal, BatchError> {
+) -> Result<(Proposal, Vec<String>), BatchError> {
     let mut draft = plan_authorized(api, principal, view, intents, owner)?;
     check_plain_write(api, view, principal, &draft.changes[..intents.len()])?;
     budget::enforce(api, principal, view, &draft.changes)?;
-    protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
+    let losses = protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
     let now = Timestamp::now();
     draft
         .changes
         .extend(Admission { api, view, now }.superseded_by(principal, intents, owner));
-    Ok(draft)
+    Ok((draft, losses))
 }
 
 /// Deletes a resource and its dependents.
@@ -171,11 +172,12 @@ async fn commit_one(
     idempotency_key: Option<&IdempotencyKey>,
     metadata: &MetadataUpdates,
 ) -> Result<CommittedWrite, Problem> {
-    let written = commit_all(api, principal, &[intent], None, idempotency_key, metadata)
+    let batch = commit_all(api, principal, &[intent], None, idempotency_key, metadata)
         .await
         .map_err(first_problem)?;
     // There is exactly one result per intent.
-    written
+    batch
+        .written
         .into_iter()
         .next()
         .ok_or_else(|| Problem::internal(title::PROCESS))
@@ -221,8 +223,15 @@ impl From<Problem> for BatchError {
     }
 }
 
-/// Commits all intents, and the deletes that `owner` prunes, atomically in one revision. Returns the
-/// results in that order.
+/// Result of [`commit_all`].
+pub(crate) struct CommittedBatch {
+    /// For each intent, and then for each pruned resource.
+    pub(crate) written: Vec<CommittedWrite>,
+    /// What the write takes from requests, each in words that follow "the change". A repeated request has none.
+    pub(crate) losses: Vec<String>,
+}
+
+/// Commits all intents, and the deletes that `owner` prunes, atomically in one revision.
 pub(crate) async fn commit_all(
     api: &Api,
     principal: &Principal,
@@ -230,7 +239,7 @@ pub(crate) async fn commit_all(
     owner: Option<&BatchOwner>,
     idempotency_key: Option<&IdempotencyKey>,
     metadata: &MetadataUpdates,
-) -> Result<Vec<CommittedWrite>, BatchError> {
+) -> Result<CommittedBatch, BatchError> {
     let pruning = owner.filter(|owner| owner.prune);
     let mut kinds: BTreeSet<&str> = intents
         .iter()
@@ -267,15 +276,18 @@ pub(crate) async fn commit_all(
             if let Some(owner) = pruning {
                 written.extend(pruned_earlier(api, owner, &committed));
             }
-            return Ok(written);
+            return Ok(CommittedBatch {
+                written,
+                losses: Vec::new(),
+            });
         }
         let intents = &*with_pruned(api, principal, &view, intents, owner)?;
         let superseded = |view: &View| {
             let now = Timestamp::now();
             Admission { api, view, now }.superseded_by(principal, intents, owner)
         };
-        let mut proposal = match plan_plain_write(api, principal, &view, intents, owner) {
-            Ok(proposal) => proposal,
+        let (mut proposal, losses) = match plan_plain_write(api, principal, &view, intents, owner) {
+            Ok(planned) => planned,
             // Local state may be stale, so reject only on the basis of the latest state.
             Err(_) if !use_latest => continue,
             Err(error) => return Err(error),
@@ -310,7 +322,7 @@ pub(crate) async fn commit_all(
                         .map_err(Problem::from)?;
                 }
                 delete_orphans(api, &principal.identity().to_string(), intents).await;
-                return Ok(written);
+                return Ok(CommittedBatch { written, losses });
             }
             Err(StoreError::Conflict { key, found }) => {
                 let conflicting = intents.iter().find(|intent| *intent.key() == key);

@@ -207,6 +207,27 @@ async fn confirmed_write_closes_nothing_and_is_audited() {
 }
 
 #[tokio::test]
+async fn confirmed_write_lists_every_loss() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    let body = ["users", "keys"].map(|name| route("HTTPRoute", name, &format!("/admin/{name}")));
+    let response = admin
+        .choosing(
+            "allow",
+            "PUT",
+            "/torii/resources",
+            Some(&body.join("\n---\n")),
+        )
+        .await;
+    for text in [response.text(), admin.get("/torii/audit").await.text()] {
+        assert!(
+            text.contains("/admin/users") && text.contains("/admin/keys"),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn requests_stay_closed_until_target_returns_or_policy_confirms() {
     for kind in KINDS {
         let fixture = protected(kind).await;
