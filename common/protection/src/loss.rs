@@ -5,6 +5,7 @@ use std::fmt;
 
 use torii_resource::ResourceKey;
 use torii_resource::edge::{MatchKind, Requests};
+use torii_resource::http_match::PathMatch;
 
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
@@ -108,6 +109,27 @@ pub(crate) fn has_policy(
         .of_listener(listener)
         .iter()
         .any(|(_, other)| other.is_like(policy))
+}
+
+/// Returns the routes and path prefixes of those `matches` that have a `*` and a restriction of their own.
+/// Their author expects a wildcard, and so protects nothing.
+pub(crate) fn literal_wildcards(
+    index: &ProtectionIndex,
+    matches: &[&RouteMatch],
+) -> BTreeSet<(ResourceKey, String)> {
+    let mut found = BTreeSet::new();
+    for entry in matches {
+        if let PathMatch::Prefix(path) = &entry.requests.matcher.path
+            && path.contains('*')
+            && index
+                .restrictions(entry)
+                .iter()
+                .any(|policy| !has_policy(index, &entry.listener, policy))
+        {
+            found.insert((entry.rule.route.clone(), path.clone()));
+        }
+    }
+    found
 }
 
 impl Search<'_> {

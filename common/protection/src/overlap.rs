@@ -102,6 +102,18 @@ pub fn is_narrower(inner: &PathMatch, outer: &PathMatch, steps: &mut usize) -> b
     is_within(inner, outer, steps) && !is_within(outer, inner, steps)
 }
 
+/// Tells the author of a path prefix with a `*` what to write instead.
+pub fn wildcard_advice(prefix: &str) -> String {
+    let start = prefix.split('*').next().unwrap_or_default();
+    let start = match start.trim_end_matches('/') {
+        "" => "/",
+        path => path,
+    };
+    format!(
+        "* is no wildcard in a path prefix: write {start}, which covers all paths below it, or use a regular expression"
+    )
+}
+
 fn is_regex(path: &PathMatch) -> bool {
     matches!(path, PathMatch::Regex(_))
 }

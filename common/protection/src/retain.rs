@@ -9,7 +9,9 @@ use torii_resource::hostname::covers;
 use torii_resource::{JsonKind as _, Resource, ResourceKey};
 
 use crate::index::{Affected, ProtectionIndex};
-use crate::loss::{Comparison, Loss, LossCause, LostMatch, has_policy, matches_of};
+use crate::loss::{
+    Comparison, Loss, LossCause, LostMatch, has_policy, literal_wildcards, matches_of,
+};
 use crate::policy::Restriction;
 use crate::search::{Search, TooComplex};
 
@@ -43,6 +45,8 @@ pub struct Decision {
     pub losses: BTreeSet<Loss>,
     /// The written restrictions that lack a target, each with the field and the target in words.
     pub missing_targets: Vec<(ResourceKey, String)>,
+    /// The routes whose path prefix has a `*` and is newly protected, each with that prefix.
+    pub literal_wildcards: BTreeSet<(ResourceKey, String)>,
     /// Whether the routes were too many or too complex to compare. `losses` may then lack some.
     pub is_incomplete: bool,
     /// What to store in the same revision, which closes the unconfirmed losses by fallthrough. `None` is a delete.
@@ -82,6 +86,8 @@ pub fn decide(
             .is_err();
     }
     decision.losses = found.losses;
+    decision.literal_wildcards =
+        &literal_wildcards(&after, &new) - &literal_wildcards(before, &old);
 
     let mut lost: BTreeMap<ResourceKey, Vec<LostMatch>> = BTreeMap::new();
     for entry in found.lost {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::MutexGuard;
 use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessVerb, Principal, Target};
+use torii_protection::overlap::wildcard_advice;
 use torii_protection::{
     Decision, LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, WriteContext, decide,
 };
@@ -268,6 +269,12 @@ pub(crate) fn review(
                 HIDDEN_LOSS.to_owned()
             });
         }
+    }
+    for (route, prefix) in &decision.literal_wildcards {
+        side_effects.insert(format!(
+            "protects only the literal path {prefix} of {route}, because {}",
+            wildcard_advice(prefix)
+        ));
     }
     if decision.is_incomplete {
         side_effects.insert(

@@ -238,3 +238,26 @@ fn match_behind_too_many_rules_fails() {
     zone.expect("a.com/admin/x.a 403, a.com/admin/x.f 500, a.com/x.f 200");
     zone.expect_problem("Error HTTPRoute admin.ns", "too many rules");
 }
+
+#[test]
+fn wildcard_in_protected_prefix_is_reported() {
+    for api in APIS {
+        let mut zone = Zone::new(api);
+        assert!(
+            zone.write("route admin a.com /admin/*")
+                .literal_wildcards
+                .is_empty()
+        );
+        assert_eq!(
+            zone.write("policy staff admin").literal_wildcards.len(),
+            1,
+            "{api}"
+        );
+        assert!(
+            zone.write("route admin a.com /admin/* renamed")
+                .literal_wildcards
+                .is_empty()
+        );
+        zone.expect_problem("Warning", "write /admin, which covers");
+    }
+}

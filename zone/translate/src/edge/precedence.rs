@@ -13,7 +13,7 @@ use torii_ir::edge::AccessCheck;
 use torii_ir::name::service_of_cluster;
 use torii_ir::{self as ir, Action, DiagnosticLocation, Diagnostics, Route, Source, TieBreak};
 use torii_protection::overlap::{
-    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap,
+    covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, wildcard_advice,
 };
 use torii_status_proto::status::v1::Severity;
 
@@ -60,6 +60,15 @@ pub(crate) fn protect(
                 steps: 0,
                 parts: 0,
             };
+            if let ir::PathMatch::Prefix(prefix) = &route.matcher.path
+                && prefix.contains('*')
+            {
+                let reason = format!(
+                    "protects only the literal path {prefix}, because {}",
+                    wildcard_advice(prefix)
+                );
+                search.report(Severity::Warning, &route.source, reason, &mut result.report);
+            }
             search.run(index, &mut result);
         }
     }
