@@ -92,9 +92,9 @@ pub use redirect::{Redirect, RedirectPort, RedirectStatus};
 pub use retry::{HostSelection, RateLimitedBackOff, ResetHeader, RetryOptions};
 pub use route::{
     Action, Backend, BackendEdits, ExactHosts, FailedRule, Fallback, Forward, HostRewrite, Mirror,
-    PathRewrite, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost, shadowed_routes,
+    PathRewrite, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost,
 };
-pub use route_order::RouteOrder;
+pub use route_order::{RouteOrder, shadowed_routes};
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
 pub use sourced::Sourced;
 pub use telemetry::{

@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 use torii_core::gateway_api::original_name;
 use torii_core::hostname::specificity;
-use torii_core::http_match::{self, HttpMatch, MatchRank, ValueMatch};
+use torii_core::http_match::{HttpMatch, ValueMatch};
 use torii_core::{PolicyRank, Stamp};
 
 use crate::edge::{Challenges, DirectResponse, Guards, Protection};
@@ -286,34 +286,6 @@ impl Route {
             _ => None,
         }
     }
-}
-
-/// Returns the routes whose requests are all matched by an earlier route, each with a message for
-/// the user. `routes` must be in order of precedence.
-pub fn shadowed_routes<'a>(domain: &str, routes: &'a [Arc<Route>]) -> Vec<(&'a Route, String)> {
-    let shadowed = match routes.first().map(|route| &route.tie_break) {
-        Some(TieBreak::GatewayApi(_)) => route_order::find_shadowed(routes),
-        _ => {
-            let ranks: Vec<MatchRank<'_>> =
-                routes.iter().map(|route| route.matcher.rank()).collect();
-            http_match::find_shadowed(&ranks, |index| &routes[index].matcher)
-        }
-    };
-    let messages = shadowed.into_iter().map(|(later, earlier)| {
-        let later = &*routes[later];
-        let earlier = &*routes[earlier];
-        let name = match &earlier.tie_break {
-            TieBreak::GatewayApi(order) => format!("{} {}", earlier.id.resource.kind, order.name),
-            _ => earlier.source.resource.name.to_string(),
-        };
-        let reason = format!(
-            "can never match on host {domain}: shadowed by {} of {name}, which has higher precedence ({})",
-            earlier.source.field,
-            later.explain_order(earlier)
-        );
-        (later, reason)
-    });
-    messages.collect()
 }
 
 /// A rewrite of the request path. The query string is kept.

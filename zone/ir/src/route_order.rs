@@ -1,13 +1,13 @@
-//! The precedence of the routes of the Kubernetes Gateway API, and the routes that it makes
-//! unreachable.
+//! The precedence of the routes of the Kubernetes Gateway API, and the routes that
+//! precedence makes unreachable.
 
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
 use torii_core::hostname::specificity;
-use torii_core::http_match::{self, PathMatch};
+use torii_core::http_match::{self, MatchRank, PathMatch};
 
-use crate::Route;
+use crate::{Route, TieBreak};
 
 /// What orders a match of an HTTPRoute or GRPCRoute, other than its conditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,34 @@ impl RouteOrder {
             (None, PathMatch::Prefix(path)) => (0, path.len(), 0),
         }
     }
+}
+
+/// Returns the routes whose requests are all matched by an earlier route, each with a message for
+/// the user. `routes` must be in order of precedence.
+pub fn shadowed_routes<'a>(domain: &str, routes: &'a [Arc<Route>]) -> Vec<(&'a Route, String)> {
+    let shadowed = match routes.first().map(|route| &route.tie_break) {
+        Some(TieBreak::GatewayApi(_)) => find_shadowed(routes),
+        _ => {
+            let ranks: Vec<MatchRank<'_>> =
+                routes.iter().map(|route| route.matcher.rank()).collect();
+            http_match::find_shadowed(&ranks, |index| &routes[index].matcher)
+        }
+    };
+    let messages = shadowed.into_iter().map(|(later, earlier)| {
+        let later = &*routes[later];
+        let earlier = &*routes[earlier];
+        let name = match &earlier.tie_break {
+            TieBreak::GatewayApi(order) => format!("{} {}", earlier.id.resource.kind, order.name),
+            _ => earlier.source.resource.name.to_string(),
+        };
+        let reason = format!(
+            "can never match on host {domain}: shadowed by {} of {name}, which has higher precedence ({})",
+            earlier.source.field,
+            later.explain_order(earlier)
+        );
+        (later, reason)
+    });
+    messages.collect()
 }
 
 /// Returns the order of two routes and the rule that decides it (`HTTPRouteSpec.hostnames`,
@@ -91,7 +119,7 @@ pub(crate) fn compare(routes: [(&Route, &RouteOrder); 2]) -> (Ordering, &'static
 
 /// Returns `(shadowed, earlier)` index pairs for the routes that have the same conditions as an
 /// earlier one.
-pub(crate) fn find_shadowed(routes: &[Arc<Route>]) -> Vec<(usize, usize)> {
+fn find_shadowed(routes: &[Arc<Route>]) -> Vec<(usize, usize)> {
     let ranks = routes.iter().map(|route| route.matcher.rank());
     let mut by_rank: Vec<_> = ranks.zip(0..).collect();
     by_rank.sort_unstable();
