@@ -512,6 +512,13 @@ SELECTIONS = [
     Suite("all", "`make test`, test-rendering, test-end-to-end, test-slow and test-kubernetes-api", f"{NEXTEST} --profile all && $CARGO test --workspace --doc"),
     Suite("guides", "the commands in every how-to guide", f"{NEXTEST} --test e2e --profile all docs::guides::"),
     Suite(
+        "policies",
+        "the random sites of test-edge, counted in target/bench/policies.json (SITES=500; SEED=1; BIN_DIR=directory)",
+        f'{BUILD_UNLESS_BIN_DIR} && TORII_POLICY_SITES="${{SITES:-500}}" TORII_POLICY_SEED="${{SEED:-1}}" '
+        f"TORII_POLICY_RESULTS=target/bench/policies.json {RUN_PYTHON} chaos/edge -k test_generated",
+        needs=EDGE,
+    ),
+    Suite(
         "targetref",
         "Kuma's recorded answers for the `Mesh*` policies, with real Envoys (CASES=directory; CASE=text)",
         'env ${CASES:+TORII_TARGETREF_CASES="$(realpath -ms "$CASES")"} ${CASE:+TORII_TARGETREF_CASE="$CASE"} '

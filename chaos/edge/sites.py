@@ -1,0 +1,146 @@
+"""Generates sites with protected routes, and judges the requests that their backends receive.
+
+The judge knows which requests a rule matches, but nothing about precedence. A response names the rule that served it.
+"""
+
+import dataclasses
+import itertools
+import re
+from dataclasses import dataclass
+
+from chaos.local.resources import GATEWAY_API, backend, kubernetes, policy, secret
+
+HOSTS = ("shop.example.com", "www.example.com", "blog.example.com", "other.test")
+LISTENERS = {"http": ("HTTP", 80, None), "https": ("HTTPS", 443, None)}
+PATHS = ("/", "/page", "/page.php", "/page.json", "/admin", "/admin/users", "/admin/users.php", "/admin/users.json", "/admin/help", "/admin/help/faq", "/old", "/old/admin", "/old/users")
+# Express and others read these as a path of /admin.
+OTHER_CASES = ("/Admin", "/ADMIN/users.php")
+# A path is a prefix unless it starts with = or ~.
+MATCHES = ("/", "/", "/admin", "/admin", "/admin/help", "=/admin/users", r"~.*\.php", r"~/.*\.json$", "~/admin(/.*)?", "/old")
+KEYS = {"customer": "customer-key", "staff": "staff-key"}
+RULE_HEADER = "x-rule"
+
+
+@dataclass(frozen=True)
+class Rule:
+    """An HTTPRoute with one rule."""
+
+    name: str
+    path: str
+    hostnames: tuple = ()
+    listener: str | None = None
+    service: str = "app"
+    # What replaces the prefix.
+    rewrite: str | None = None
+    # The entry of KEYS that a request needs.
+    level: str | None = None
+    # Whether the rule names its policy in a filter, instead of being its target.
+    has_filter: bool = False
+
+    def matches_path(self, path):
+        if self.path.startswith("~"):
+            return re.fullmatch(self.path[1:], path) is not None
+        if self.path.startswith("="):
+            return path == self.path[1:]
+        return f"{path}/".startswith(f"{self.path.rstrip('/')}/")
+
+    def serves(self, host, listener):
+        has_host = not self.hostnames or any(host == name or name.startswith("*") and host.endswith(name[1:]) for name in self.hostnames)
+        return has_host and self.listener in (None, listener)
+
+    def paths(self):
+        return set(filter(self.matches_path, PATHS))
+
+    def rewritten(self, path):
+        return path if self.rewrite is None else self.rewrite.rstrip("/") + path.removeprefix(self.path) or "/"
+
+    def sends(self, path):
+        """Returns whether its backend receives `path` for some request."""
+        return self.matches_path(path) if self.rewrite is None else dataclasses.replace(self, path=self.rewrite).matches_path(path)
+
+    def documents(self):
+        kind = {"=": "Exact", "~": "RegularExpression"}.get(self.path[0], "PathPrefix")
+        filters = [{"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": RULE_HEADER, "value": self.name}]}}]
+        if self.rewrite:
+            filters.append({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": self.rewrite}}})
+        documents = []
+        if self.level:
+            targets = [] if self.has_filter else [{"kind": "HTTPRoute", "name": self.name}]
+            documents.append(policy("AuthenticationPolicy", f"{self.name}-{self.level}", *targets, apiKey={"secretRef": {"name": self.level}}))
+        if self.level and self.has_filter:
+            filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "AuthenticationPolicy", "name": f"{self.name}-{self.level}"}})
+        rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters, "backendRefs": [backend(self.service)]}
+        parent = {"name": "edge", **({"sectionName": self.listener} if self.listener else {})}
+        spec = {"parentRefs": [parent], "hostnames": list(self.hostnames), "rules": [rule]}
+        return [*documents, kubernetes(GATEWAY_API, "HTTPRoute", self.name, spec=spec)]
+
+
+def secrets():
+    return [secret(level, client=key) for level, key in KEYS.items()]
+
+
+def random_rule(random, name):
+    path = random.choice(MATCHES)
+    return Rule(
+        name,
+        path,
+        hostnames=random.choice([(), (), HOSTS[:1], HOSTS[:1], HOSTS[:2], ("*.example.com",)]),
+        listener=random.choice([None, None, None, "http", "https"]),
+        service=random.choice(["app", "app", "app", "blue"]),
+        rewrite=random.choice(["/", "/admin", "/shop"]) if path == "/old" else None,
+        level=random.choice([None, None, None, "customer", "staff"]),
+        has_filter=random.random() < 0.3,
+    )
+
+
+def random_site(random):
+    """Returns rules of which the first is protected."""
+    rules = [random_rule(random, f"route-{number}") for number in range(random.randint(2, 5))]
+    return [dataclasses.replace(rules[0], level="staff"), *rules[1:]]
+
+
+def random_edit(random, rules):
+    """Returns the rules after one is added or removed, or has one other value. The policies that remain stay the same."""
+    position, other = random.randrange(len(rules)), random_rule(random, "added")
+    action = random.choice(["add", "add", "remove", "hostnames", "listener", "service", "path"])
+    if action == "add":
+        return [*rules, other]
+    changes = {"path": other.path, "rewrite": other.rewrite} if action == "path" else {action: getattr(other, action, None)}
+    changed = [] if action == "remove" else [dataclasses.replace(rules[position], **changes)]
+    return [*rules[:position], *changed, *rules[position + 1 :]]
+
+
+@dataclass(frozen=True)
+class Request:
+    host: str
+    listener: str
+    path: str
+    level: str | None
+
+
+REQUESTS = [Request(*values) for values in itertools.product(HOSTS, LISTENERS, PATHS + OTHER_CASES, [None, *KEYS]) if values[:2] != (HOSTS[-1], "https")]
+
+
+def openings(rules, deliveries):
+    """Yields each request that has reached a protected backend and path without its key: the request, the protected
+    rule, and whether that rule matches the request. `deliveries` has the rule and the received path of each request."""
+    by_name = {rule.name: rule for rule in rules}
+    for (request, (name, received)), protected in itertools.product(deliveries.items(), rules):
+        rule = by_name[name]
+        if not protected.level or request.level == protected.level or rule.service != protected.service or not protected.sends(received.lower()):
+            continue
+        is_matched = protected.serves(request.host, request.listener) and protected.matches_path(request.path.lower())
+        if is_matched and not rule.paths() < protected.paths():
+            yield request, protected, True
+        elif not is_open_on_purpose(protected, received.lower(), rules):
+            yield request, protected, False
+
+
+def is_open_on_purpose(protected, path, rules):
+    """Returns whether a rule with a narrower path serves `path` of the backend beside the protected one."""
+    for rule, host, listener in itertools.product(rules, HOSTS, LISTENERS):
+        is_beside = rule.serves(host, listener) and protected.serves(host, listener)
+        if is_beside and rule.service == protected.service and rule.level != protected.level and rule.paths() < protected.paths():
+            if any(path == protected.rewritten(sent) == rule.rewritten(sent) for sent in rule.paths()):
+                return True
+    return False
