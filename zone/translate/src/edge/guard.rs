@@ -10,6 +10,7 @@ use std::sync::Arc;
 use torii_ir::edge::{ClientSettings, DirectResponse, Guards, PathGuard, header_alias};
 use torii_ir::{self as ir, Action, PathMatch, PathRewrite};
 use torii_protection::overlap::{common_segments, covers_path, may_share_path};
+use torii_resource::edge::is_restriction;
 
 use super::path_index::PathIndex;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
@@ -20,7 +21,7 @@ enum Gain {
     Nothing,
     /// A redirect, a fixed response or path, an edit of headers, a fault, or CORS rules.
     Handling,
-    /// A denial, a failure, maintenance mode or a local rate limit.
+    /// A denial, a restriction that fails, maintenance mode or a local rate limit.
     Refusal,
     /// The restriction of an edge policy.
     Policy,
@@ -205,22 +206,28 @@ fn gain(route: &ir::Route, other: &ir::Route) -> Gain {
     }
     let policies = &route.rule.policies;
     let kept = &other.rule.policies;
-    let action = &route.rule.action;
     let mut restrictions = policies.restrictions();
     if restrictions.any(|source| kept.restrictions().all(|other| other != source)) {
         Gain::Policy
     } else if route.rule.denies()
-        // It may stand for a restriction that is invalid or lost.
-        || matches!(action, Action::Fail(_))
+        || fails_for_restriction(route)
         || has_maintenance(route) && !has_maintenance(other)
         || rate_limit(route).is_some_and(|limit| Some(limit) != rate_limit(other))
     {
         Gain::Refusal
+    } else if matches!(route.rule.action, Action::Fail(_)) {
+        Gain::Nothing
     } else if shields_backend(route) || policies.cors != kept.cors {
         Gain::Handling
     } else {
         Gain::Nothing
     }
+}
+
+/// Returns whether a route fails in place of a restriction that is invalid or lost.
+fn fails_for_restriction(route: &ir::Route) -> bool {
+    matches!(route.rule.action, Action::Fail(_))
+        && (route.rule.protection.is_some() || is_restriction(route.id.resource.kind))
 }
 
 fn has_maintenance(route: &ir::Route) -> bool {

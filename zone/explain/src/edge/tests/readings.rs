@@ -91,6 +91,12 @@ fn ambiguous_path_of_another_route_passes() {
 }
 
 #[test]
+fn rule_without_backend_causes_no_refusal() {
+    let documents = [route("images", r"~.*\.png", "backendRefs: []")];
+    expect(&documents, "/a.png 500, /a.PNG 200, /a%2Fb 200");
+}
+
+#[test]
 fn open_expression_makes_all_segments_of_protected_path_count() {
     let mut documents = protected(&["/admin"]);
     documents.push(route("css", r"~/admin/.*\.css", FORWARD));
