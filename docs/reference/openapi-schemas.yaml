@@ -2647,6 +2647,7 @@ components:
       - notChecked
       - denies
       - notReached
+      - overridden
       - unknown
     PolicyTrace:
       type: object
@@ -6817,10 +6818,38 @@ components:
                     - string
                     - "null"
                     description: Exempts only the rule with this name. Only for the kinds of Gateway API.
-                description: A route that the policy of a gateway leaves out.
+                description: A route that a policy leaves out.
               description: >-
                 The routes of the targeted gateways and listeners that the policy does not
-                apply to. At most 64.
+                apply to, and those that may serve the requests of a targeted route without it. At
+                most 64.
+            intendedBypasses:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  hostname:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                      hostnames.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: The port of a listener. Defaults to all ports.
+                description: >-
+                  Where routes may reach a protected backend and path without the policy. Set at
+                  least one field.
+              description: >-
+                The hostnames and ports on which routes may reach the same backends and paths
+                without the policy. Status has a warning for any other. It changes no request. At
+                most 64.
             jwt:
               type:
               - object
@@ -7839,10 +7868,38 @@ components:
                     - string
                     - "null"
                     description: Exempts only the rule with this name. Only for the kinds of Gateway API.
-                description: A route that the policy of a gateway leaves out.
+                description: A route that a policy leaves out.
               description: >-
                 The routes of the targeted gateways and listeners that the policy does not
-                apply to. At most 64.
+                apply to, and those that may serve the requests of a targeted route without it. At
+                most 64.
+            intendedBypasses:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  hostname:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                      hostnames.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: The port of a listener. Defaults to all ports.
+                description: >-
+                  Where routes may reach a protected backend and path without the policy. Set at
+                  least one field.
+              description: >-
+                The hostnames and ports on which routes may reach the same backends and paths
+                without the policy. Status has a warning for any other. It changes no request. At
+                most 64.
             sourceIPs:
               type:
               - object
@@ -8533,7 +8590,7 @@ components:
                     - string
                     - "null"
                     description: Exempts only the rule with this name. Only for the kinds of Gateway API.
-                description: A route that the policy of a gateway leaves out.
+                description: A route that a policy leaves out.
               description: >-
                 The routes of the targeted gateways and listeners that the policy does not
                 apply to. At most 64.
@@ -9300,8 +9357,37 @@ components:
                   type:
                   - boolean
                   - "null"
-                  description: Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`.
+                  description: >-
+                    Whether backends receive the certificate's details in
+                    `X-Forwarded-Client-Cert`. Defaults to false.
               description: Asks clients for a certificate, or passes it on.
+            intendedBypasses:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  hostname:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                      hostnames.
+                  port:
+                    type:
+                    - integer
+                    - "null"
+                    minimum: 0
+                    description: The port of a listener. Defaults to all ports.
+                description: >-
+                  Where routes may reach a protected backend and path without the policy. Set at
+                  least one field.
+              description: >-
+                The hostnames and ports on which routes may reach the same backends and paths
+                without a client certificate. Status has a warning for any other. It changes no
+                request. At most 64.
             http3:
               type:
               - object
@@ -9337,7 +9423,7 @@ components:
               - Reject
               - Allow
               - null
-              description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes."
+              description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject`. A MeshGateway that keeps neither escaped nor repeated slashes by default guards only the restrictions of edge policies."
             upgrades:
               type:
               - array
@@ -27355,7 +27441,7 @@ components:
                     - string
                     - "null"
                     description: Exempts only the rule with this name. Only for the kinds of Gateway API.
-                description: A route that the policy of a gateway leaves out.
+                description: A route that a policy leaves out.
               description: >-
                 The routes of the targeted gateways and listeners that the policy does not
                 apply to. At most 64.

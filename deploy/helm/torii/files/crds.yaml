@@ -743,9 +743,10 @@ spec:
               exemptRoutes:
                 description: >-
                   The routes of the targeted gateways and listeners that the policy does not
-                  apply to. At most 64.
+                  apply to, and those that may serve the requests of a targeted route without it. At
+                  most 64.
                 items:
-                  description: A route that the policy of a gateway leaves out.
+                  description: A route that a policy leaves out.
                   properties:
                     kind:
                       description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
@@ -759,6 +760,27 @@ spec:
                     sectionName:
                       description: Exempts only the rule with this name. Only for the kinds of Gateway API.
                       type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              intendedBypasses:
+                description: >-
+                  The hostnames and ports on which routes may reach the same backends and paths
+                  without the policy. Status has a warning for any other. It changes no request. At
+                  most 64.
+                items:
+                  description: >-
+                    Where routes may reach a protected backend and path without the policy. Set at
+                    least one field.
+                  properties:
+                    hostname:
+                      description: >-
+                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                        hostnames.
+                      type: string
+                    port:
+                      description: The port of a listener. Defaults to all ports.
+                      type: integer
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
@@ -1255,9 +1277,10 @@ spec:
               exemptRoutes:
                 description: >-
                   The routes of the targeted gateways and listeners that the policy does not
-                  apply to. At most 64.
+                  apply to, and those that may serve the requests of a targeted route without it. At
+                  most 64.
                 items:
-                  description: A route that the policy of a gateway leaves out.
+                  description: A route that a policy leaves out.
                   properties:
                     kind:
                       description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
@@ -1368,6 +1391,27 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              intendedBypasses:
+                description: >-
+                  The hostnames and ports on which routes may reach the same backends and paths
+                  without the policy. Status has a warning for any other. It changes no request. At
+                  most 64.
+                items:
+                  description: >-
+                    Where routes may reach a protected backend and path without the policy. Set at
+                    least one field.
+                  properties:
+                    hostname:
+                      description: >-
+                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                        hostnames.
+                      type: string
+                    port:
+                      description: The port of a listener. Defaults to all ports.
+                      type: integer
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               sourceIPs:
                 description: >-
                   Restricts the client's address. The only field that also applies to TCP and TLS
@@ -1582,7 +1626,7 @@ spec:
                   The routes of the targeted gateways and listeners that the policy does not
                   apply to. At most 64.
                 items:
-                  description: A route that the policy of a gateway leaves out.
+                  description: A route that a policy leaves out.
                   properties:
                     kind:
                       description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
@@ -2043,7 +2087,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               ambiguousPaths:
-                description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject` on a Gateway, and on a MeshGateway that keeps escaped or repeated slashes."
+                description: "What a path does that a backend could read as that of a protected route: `Reject` or `Allow`. Defaults to `Reject`. A MeshGateway that keeps neither escaped nor repeated slashes by default guards only the restrictions of edge policies."
                 enum:
                 - Reject
                 - Allow
@@ -2090,7 +2134,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   forward:
-                    description: Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`.
+                    description: >-
+                      Whether backends receive the certificate's details in
+                      `X-Forwarded-Client-Cert`. Defaults to false.
                     type: boolean
                   mode:
                     description: "`Required` (the default) or `Optional`. Needs `caRef`."
@@ -2136,6 +2182,27 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              intendedBypasses:
+                description: >-
+                  The hostnames and ports on which routes may reach the same backends and paths
+                  without a client certificate. Status has a warning for any other. It changes no
+                  request. At most 64.
+                items:
+                  description: >-
+                    Where routes may reach a protected backend and path without the policy. Set at
+                    least one field.
+                  properties:
+                    hostname:
+                      description: >-
+                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
+                        hostnames.
+                      type: string
+                    port:
+                      description: The port of a listener. Defaults to all ports.
+                      type: integer
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               mergeSlashes:
                 description: "Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or with `escapedSlashes: Redirect`."
                 type: boolean
@@ -14858,7 +14925,7 @@ spec:
                   The routes of the targeted gateways and listeners that the policy does not
                   apply to. At most 64.
                 items:
-                  description: A route that the policy of a gateway leaves out.
+                  description: A route that a policy leaves out.
                   properties:
                     kind:
                       description: "`HTTPRoute`, `GRPCRoute`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
