@@ -229,6 +229,20 @@ fn route_of_another_namespace_stays_open_and_is_reported() {
 }
 
 #[test]
+fn team_cannot_get_requests_of_another_refused_for_their_letter_case() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}");
+    zone.write("{type: BackendService, name: shop.guest, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");
+    zone.write(&route(
+        "shop.guest",
+        &["a.com"],
+        json!({"backendRefs": [{"name": "shop", "port": 80}]}),
+    ));
+    zone.write("route site * /; route trap * /Checkout; policy staff trap");
+    zone.expect("a.com/checkout 200, b.com/checkout 400");
+}
+
+#[test]
 fn match_behind_too_many_rules_fails() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("route admin * /admin; policy staff admin");

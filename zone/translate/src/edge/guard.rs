@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_ir::edge::{ClientSettings, DirectResponse, Guards, PathGuard, header_alias};
-use torii_ir::{self as ir, Action, PathMatch, PathRewrite};
+use torii_ir::{self as ir, Action, PathMatch, PathRewrite, TieBreak};
 use torii_protection::overlap::{common_segments, covers_path, may_share_path};
 use torii_resource::edge::is_restriction;
+use torii_resource::hostname::specificity;
 
 use super::path_index::PathIndex;
+use super::precedence::namespace;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
 
 /// What a client would avoid if its request went to another route, from the least to the most.
@@ -98,7 +100,8 @@ impl HostGuards {
             if gain < least {
                 continue;
             }
-            let is_strict = gain >= Gain::Refusal;
+            let is_strict =
+                gain >= Gain::Refusal && !is_below_other_namespace(route, routes, &index);
             paths.add(path, is_strict);
             if is_strict && is_whole_path_read {
                 paths.add_subtree(path);
@@ -184,6 +187,26 @@ fn greatest_gain(route: &ir::Route, routes: &[Arc<ir::Route>], index: &PathIndex
         }
     }
     (greatest, is_whole_path_read)
+}
+
+/// Returns whether a route of another namespace outranks `route` by its hostname, near the same path. A team
+/// that cannot take those requests must not get them refused by protecting their path in another letter case.
+fn is_below_other_namespace(
+    route: &ir::Route,
+    routes: &[Arc<ir::Route>],
+    index: &PathIndex,
+) -> bool {
+    let TieBreak::GatewayApi(order) = &route.tie_break else {
+        return false;
+    };
+    let path = &route.matcher.path;
+    let above = index.above(path).into_iter().flatten();
+    above.chain(index.below(path)).any(|position| {
+        let other = &routes[position];
+        matches!(&other.tie_break, TieBreak::GatewayApi(other) if specificity(&other.hostname) < specificity(&order.hostname))
+            && matches!(other.rule.action, Action::Forward(_))
+            && namespace(other) != namespace(route)
+    })
 }
 
 /// Returns whether `broader` takes all spellings that `route` misses in its own segments, at no gain.

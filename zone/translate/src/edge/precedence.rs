@@ -256,8 +256,8 @@ fn covers_strictly(outer: &Route, inner: &Route) -> bool {
     !matches!(inner, ir::PathMatch::Regex(_)) && outer != inner && covers_path(outer, inner)
 }
 
-/// Kuma's routes of one gateway all have one owner.
-fn namespace(route: &Route) -> Option<&str> {
+/// Returns the namespace of a route of Gateway API. Kuma's routes of one gateway all have one owner.
+pub(super) fn namespace(route: &Route) -> Option<&str> {
     match &route.tie_break {
         TieBreak::GatewayApi(order) => order.name.split('/').next(),
         _ => None,
