@@ -12,7 +12,7 @@ from chaos.local.resources import GATEWAY_API, backend, kubernetes, policy, secr
 
 HOSTS = ("shop.example.com", "www.example.com", "blog.example.com", "other.test")
 LISTENERS = {"http": ("HTTP", 80, None), "https": ("HTTPS", 443, None)}
-PATHS = ("/", "/page", "/page.php", "/page.json", "/admin", "/admin/users", "/admin/users.php", "/admin/users.json", "/admin/help", "/admin/help/faq", "/old", "/old/admin", "/old/users")
+PATHS = ("/", "/page", "/page.php", "/page.json", "/admin", "/admin/users", "/admin/users.php", "/admin/users.json", "/admin/help", "/admin/help/faq", "/old", "/old/admin", "/old/users.php", "/shop/users.php")
 # Express and others read these as a path of /admin.
 OTHER_CASES = ("/Admin", "/ADMIN/users.php")
 # A path is a prefix unless it starts with = or ~.
