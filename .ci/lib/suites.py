@@ -23,16 +23,16 @@ ENVOY = "deploy/package/download-envoy.sh"
 RUST = "*.rs *Cargo.toml Cargo.lock .cargo"
 STORE = "common/store common/core chaos/src"
 KDS = "common/kds zone/src/kds_client* global/src/zones*"
-ROUTING = "zone/index zone/ir zone/translate zone/render zone/pipeline/src"
+ROUTING = "zone/index common/ir zone/translate zone/render zone/pipeline/src"
 STATUS = "common/status common/api-types/src/status* common/api/src/status* global/src/status*"
 FAULT_TESTS = "chaos/system/src chaos/system/tests/faults deploy/local"
 HARNESS = "chaos/run chaos/requirements.txt chaos/pytest.ini chaos/__init__.py chaos/conftest.py chaos/harness"
 LOCAL_HARNESS = f"{HARNESS} chaos/local"
-EDGE_POLICIES = "common/resource/src/edge* zone/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* zone/ir/src/edge*"
-FAILOVER = "zone/gateway-api/src/failover.rs zone/ir/src/failover.rs zone/src/reconcilers/failover_ports.rs zone/src/cross_zone*"
+EDGE_POLICIES = "common/resource/src/edge* common/gateway-api/src/edge* zone/translate/src/edge* zone/render/src/slot* common/ir/src/edge*"
+FAILOVER = "common/gateway-api/src/failover.rs common/ir/src/failover.rs zone/src/reconcilers/failover_ports.rs zone/src/cross_zone*"
 ROLLOUTS = "common/rollout common/api/src/rollouts* zone/src/rollouts* zone/src/engine/rollouts* cli/src/commands/rollout*"
 KUBERNETES = f"zone/kube/src deploy/helm deploy/container chaos/kubernetes {HARNESS}"
-GATEWAY_API = "zone/gateway-api/src docs/tutorials/gateway-api.md"
+GATEWAY_API = "common/gateway-api/src docs/tutorials/gateway-api.md"
 PACKAGES = "deploy/package deploy/systemd cli/Cargo.toml zone/kube/Cargo.toml"
 
 TEST = "$CARGO test --workspace --test"
@@ -116,7 +116,7 @@ SUITES = [
         "edge",
         "the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (CASE=expression for `pytest -k`)",
         f'{RUN_EDGE} "$CASE"',
-        inputs=f"{EDGE_POLICIES} zone/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
+        inputs=f"{EDGE_POLICIES} common/gateway-api/src/resolver/edge.rs zone/agent/src/policy_services* zone/src/traffic/rate_limit* "
         f"common/issuers chaos/edge {LOCAL_HARNESS} docs/guides/security/login.md {ENVOY}",
         seconds=480,
         needs=EDGE,
@@ -149,7 +149,7 @@ SUITES = [
         "generated histories of all features and faults (SEED=n; HISTORIES=n or MINUTES=n; HISTORY=file; KNOWN=ID; ARGS=--help; BIN_DIR=directory)",
         f"{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/product -q -k 'not can_fail' && {RUN_PYTHON} {RUN_PRODUCT}",
         inputs=f"{PRODUCT} {ROUTING} {KDS} {ROLLOUTS} {STATUS} common/api/src common/protection common/reconcile common/store cli/src cli/migrate cli/offline common/cluster global/src zone/src "
-        "zone/ads/src zone/agent zone/gateway-api/src",
+        "zone/ads/src zone/agent common/gateway-api/src",
         seconds=300,
         needs=("root", "nftables"),
         short="SEED=1 HISTORIES=4 ARGS='--episodes=2 --shrink-minutes=0'",
@@ -169,7 +169,7 @@ SUITES = [
         "product-kubernetes",
         "test-product on a real cluster, with the same variables",
         f"{RUN_ON_CLUSTERS} {RUN_PRODUCT} --cluster --results=target/bench/product-kubernetes.json",
-        inputs=f"{PRODUCT} {KUBERNETES} zone/gateway-api/src",
+        inputs=f"{PRODUCT} {KUBERNETES} common/gateway-api/src",
         seconds=600,
         needs=CLUSTER,
         short="SEED=1",
@@ -187,7 +187,7 @@ SUITES = [
         "rendering",
         "the parity of the route APIs, the effect of every field, and the property tests of the index and the renderer",
         f"{LEFT_OUT}{RENDERING_TESTS}'",
-        inputs=f"{ROUTING} zone/pipeline/tests zone/gateway-api zone/explain common/protection common/resource/src common/vip cli/tests/translate {ENVOY} "
+        inputs=f"{ROUTING} zone/pipeline/tests common/gateway-api zone/explain common/protection common/resource/src common/vip cli/tests/translate {ENVOY} "
         ".config/nextest.toml",
         seconds=270,
     ),
@@ -229,7 +229,7 @@ SUITES = [
         "compare the route engine with Envoy: 500 gateways, 30,000 requests (TORII_CONFORMANCE_SEED=n)",
         'TORII_CONFORMANCE_GATEWAYS="${TORII_CONFORMANCE_GATEWAYS:-500}" TORII_CONFORMANCE_REQUESTS="${TORII_CONFORMANCE_REQUESTS:-30000}" '
         f"{TEST} conformance -- --include-ignored --nocapture --skip gateway_api::manifests --skip gateway_api::browser",
-        inputs=f"{ROUTING} zone/explain zone/gateway-api/src zone/pipeline/tests/conformance {ENVOY}",
+        inputs=f"{ROUTING} zone/explain common/gateway-api/src zone/pipeline/tests/conformance {ENVOY}",
         seconds=230,
         short="TORII_CONFORMANCE_GATEWAYS=150 TORII_CONFORMANCE_REQUESTS=10000",
     ),
@@ -237,7 +237,7 @@ SUITES = [
         "gateway-api",
         "the conformance suite of Gateway API on a real cluster (TESTS='A B'; BIN_DIR=directory)",
         f'{{ [ -n "$BIN_DIR$TESTS" ] || {RUN_MANIFESTS}; }} && {RUN_ON_CLUSTERS} chaos/kubernetes/conformance/run.py $TESTS',
-        inputs=f"{KUBERNETES} zone/gateway-api/src zone/translate/src/gateway_api* common/resource/src/gateway_api*",
+        inputs=f"{KUBERNETES} common/gateway-api/src zone/translate/src/gateway_api* common/resource/src/gateway_api*",
         seconds=450,
         needs=CLUSTER,
         lane=CLUSTER_LANE,
@@ -246,7 +246,7 @@ SUITES = [
         "gateway-api-manifests",
         "the manifests of that conformance suite, without a cluster",
         RUN_MANIFESTS,
-        inputs="zone/gateway-api/src zone/translate/src/gateway_api* zone/pipeline/tests/conformance chaos/kubernetes/conformance/go.mod",
+        inputs="common/gateway-api/src zone/translate/src/gateway_api* zone/pipeline/tests/conformance chaos/kubernetes/conformance/go.mod",
         seconds=30,
         needs=("Go",),
     ),
@@ -278,7 +278,7 @@ SUITES = [
         "scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard and the alerts",
         "cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && "
         f"{TEST} e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::",
-        inputs="common/telemetry */src/metrics* zone/ir/src/telemetry* zone/render/src/stats* deploy/alerts deploy/grafana "
+        inputs="common/telemetry */src/metrics* common/ir/src/telemetry* zone/render/src/stats* deploy/alerts deploy/grafana "
         "cli/tests/e2e/policies/telemetry* cli/tests/e2e/traffic/prometheus*",
         seconds=120,
         needs=("prometheus",),
@@ -365,7 +365,7 @@ SUITES = [
         "failover",
         "health endpoints, drains and failover in three zones (CASE=expression; MINUTES=10 without the global control plane; BIN_DIR=directory)",
         f'{BUILD_UNLESS_BIN_DIR} && env ${{MINUTES:+TORII_FAILOVER_MINUTES="$MINUTES"}} {RUN_PYTHON} chaos/failover -k "$CASE"',
-        inputs=f"{FAILOVER} zone/ir/src/health_endpoint* zone/agent/src/zone_drain* global/src/reconcilers/drains* chaos/failover "
+        inputs=f"{FAILOVER} common/ir/src/health_endpoint* zone/agent/src/zone_drain* global/src/reconcilers/drains* chaos/failover "
         f"{LOCAL_HARNESS} docs/guides/traffic/global-traffic.md",
         seconds=480,
         needs=("root", "nftables", "chromium"),
@@ -377,7 +377,7 @@ SUITES = [
         "applications",
         "real applications behind `torii run` and behind Caddy, and failover between two hosts (CASE=expression; BIN_DIR=directory)",
         f'{BUILD_UNLESS_BIN_DIR} && {RUN_PYTHON} chaos/applications -k "$CASE"',
-        inputs=f"cli/src/commands/run* zone/gateway-api/src zone/translate zone/render {FAILOVER} chaos/applications {LOCAL_HARNESS} {ENVOY} "
+        inputs=f"cli/src/commands/run* common/gateway-api/src zone/translate zone/render {FAILOVER} chaos/applications {LOCAL_HARNESS} {ENVOY} "
         "README.md docs/guides/traffic/failover.md",
         seconds=240,
         needs=("root", "IPv6", "chromium", "dpkg", "micromamba", "npm"),
@@ -405,7 +405,7 @@ SUITES = [
         "restart torii-kube and a zone with 5,000 routes, on a real API server (CASE=prefix)",
         '$BUILD && TORII_CLUSTER_PROGRAMS="$(chaos/kubernetes/install)" '
         f'{TEST} real -- --ignored --test-threads=1 "gateway_api::scale::$CASE"',
-        inputs="zone/kube zone/gateway-api/src zone/src/gateway_api*",
+        inputs="zone/kube common/gateway-api/src zone/src/gateway_api*",
         seconds=120,
         needs=("Kubernetes", "Go"),
         short="CASE=routes_survive",
@@ -451,7 +451,7 @@ SUITES = [
         "isolation",
         "check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)",
         f'TORII_ISOLATION_CASES="${{CASES:-400}}" TORII_ISOLATION_SEED="${{SEED:-$(date +%s)}}" {TEST} render isolation:: -- --nocapture',
-        inputs=f"{ROUTING} zone/gateway-api/src common/resource/src zone/pipeline/tests/render/isolation*",
+        inputs=f"{ROUTING} common/gateway-api/src common/resource/src zone/pipeline/tests/render/isolation*",
         seconds=480,
         short="CASES=40",
         not_in_ci="`make test-rendering` has a short form",

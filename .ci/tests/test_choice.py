@@ -65,7 +65,7 @@ class Changes(unittest.TestCase):
         self.assertIn("kubernetes-api", chosen)
 
     def test_edge_policy_selects_edge(self):
-        for path in ("common/resource/src/edge.rs", "zone/gateway-api/src/edge/compile.rs", "zone/translate/src/edge/combine.rs", "zone/render/src/slot.rs"):
+        for path in ("common/resource/src/edge.rs", "common/gateway-api/src/edge/compile.rs", "zone/translate/src/edge/combine.rs", "zone/render/src/slot.rs"):
             self.assertIn("edge", after_change(path)[1], path)
 
     def test_shared_python_module_selects_suites_that_use_it(self):

@@ -81,7 +81,7 @@ impl ProtectionIndex {
             let rank = std::cmp::Reverse((*level, !policy.checks.is_empty()));
             (*owner, rank, policy.meta.precedence())
         });
-        // One AuthenticationPolicy applies, as in zone/gateway-api/src/edge/merge.rs.
+        // One AuthenticationPolicy applies, as in common/gateway-api/src/edge/merge.rs.
         let mut selected = Vec::new();
         let mut authentication: Option<(u8, &Restriction)> = None;
         for ((owner, _), policy) in all {

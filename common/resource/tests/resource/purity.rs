@@ -6,14 +6,14 @@ use std::path::Path;
 
 const NO_IO_CRATES: [&str; 13] = [
     "common/core",
+    "common/gateway-api",
+    "common/ir",
     "common/protection",
     "common/resource",
     "common/rollout",
     "common/status",
     "common/vip",
     "zone/explain",
-    "zone/gateway-api",
-    "zone/ir",
     "zone/index",
     "zone/pipeline",
     "zone/render",

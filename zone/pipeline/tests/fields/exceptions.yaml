@@ -58,7 +58,7 @@
 # Validation ties these to another field, so no edit of one alone is both accepted and different.
 - kinds: [BackendTLSPolicy]
   fields: [spec.validation.wellKnownCACertificates]
-  read_by: {zone/gateway-api/src/backend_tls.rs: well_known_ca_certificates}
+  read_by: {common/gateway-api/src/backend_tls.rs: well_known_ca_certificates}
 - kinds: [BackendTLSPolicy]
   fields: ['spec.targetRefs[].group']
   read_by: {common/resource/src/gateway_api/policy.rs: self.group.is_empty()}
@@ -104,17 +104,17 @@
   read_by: {zone/translate/src/edge/bypass/ways.rs: 'check.is_intended(&host.domain, port)'}
 - kinds: [IssuerMetadata]
   fields: [spec]
-  read_by: {zone/gateway-api/src/edge/authentication.rs: 'self.reader.depend_on("IssuerMetadata", &name)'}
+  read_by: {common/gateway-api/src/edge/authentication.rs: 'self.reader.depend_on("IssuerMetadata", &name)'}
 - kinds: [RetainedMatches]
   fields: [spec]
-  read_by: {zone/gateway-api/src/objects.rs: 'change.decode::<RetainedMatches, _>'}
+  read_by: {common/gateway-api/src/objects.rs: 'change.decode::<RetainedMatches, _>'}
 - kinds: [ACMECertificate, ACMEStatus]
   fields: [spec]
-  read_by: {zone/gateway-api/src/edge/acme.rs: state.request_id == certificate.spec}
+  read_by: {common/gateway-api/src/edge/acme.rs: state.request_id == certificate.spec}
 - kinds: [GlobalTrafficPolicy]
   fields: [spec.failover]
   # Only a global Gateway fails over. tests/render/failover.rs changes each field.
-  read_by: {zone/gateway-api/src/resolver/failover.rs: 'policy.failover.as_ref()?'}
+  read_by: {common/gateway-api/src/resolver/failover.rs: 'policy.failover.as_ref()?'}
 - kinds: [GlobalTrafficPolicy]
   fields: ['spec.health.hosts[].requires']
   read_by: {zone/translate/src/edge/health.rs: 'condition(host, paths)'}
@@ -126,7 +126,7 @@
   read_by: {common/resource/src/edge/key_set.rs: 'match (backend.group.as_str(), backend.kind.as_deref())'}
 - kinds: [RateLimitPolicy]
   fields: ['spec.key[].client', 'spec.key[].clientAddress']
-  read_by: {zone/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}
+  read_by: {common/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}
 - kinds: [AuthenticationPolicy]
   fields: [spec.none]
   describes: The absence of authentication. It has no fields.

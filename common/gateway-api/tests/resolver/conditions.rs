@@ -222,7 +222,7 @@ fn invalid_backend_tls_policy_never_falls_back_to_plaintext() {
         "NoValidCACertificate"
     );
 
-    let ca = include_str!("../../../pipeline/tests/tls/prime256v1.crt");
+    let ca = include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt");
     zone.put(
         "CABundle sales/ca",
         &json!({ "certificates": ca }).to_string(),
@@ -238,8 +238,8 @@ fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
     zone.put("Gateway infra/edge", &format!("listeners: [{listener}]"));
     assert!(zone.edge().listeners.is_empty());
     let pair = json!({
-        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
-        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+        "certificate": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.key"),
     });
     let [valid, broken] = [pair.to_string(), "certificate: ''".to_owned()]
         .map(|spec| object("TLSSecret infra/tls", &spec));
@@ -337,8 +337,8 @@ fn backend_tls_policy_applies_to_tls_route_only_where_tls_is_terminated() {
     let listeners = "{name: a, port: 1, protocol: TLS, tls: {mode: Passthrough}}, \
                      {name: b, port: 2, protocol: TLS, tls: {certificateRefs: [{name: tls}]}}";
     let pair = json!({
-        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
-        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+        "certificate": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.key"),
     });
     let policy = "targetRefs: [{kind: Service, name: shop}]\nvalidation: {hostname: a.com, wellKnownCACertificates: System}";
     zone.put("Gateway infra/edge", &format!("listeners: [{listeners}]"))

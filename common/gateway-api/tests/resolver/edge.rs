@@ -371,8 +371,8 @@ fn listener_serves_certificate_of_route_once_issued() {
     assert!(zone.edge().challenges.contains_key("shop.example"));
     assert_eq!(zone.edge().listeners.len(), 1);
     let pair = serde_json::json!({
-        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
-        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+        "certificate": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.key"),
     });
     zone.put(
         &format!("TLSSecret infra/{}", spec.written_secret()),

@@ -165,8 +165,8 @@ fn edge_versions() -> Vec<Resource> {
 }
 
 fn key_pair() -> String {
-    let certificate = include_str!("../../../pipeline/tests/tls/prime256v1.crt");
-    let key = include_str!("../../../pipeline/tests/tls/prime256v1.key");
+    let certificate = include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt");
+    let key = include_str!("../../../../zone/pipeline/tests/tls/prime256v1.key");
     serde_json::json!({"certificate": certificate, "key": key}).to_string()
 }
 

@@ -208,8 +208,8 @@ fn certificates_of_routes_count_for_listener_set() {
         "parentRef: {name: edge, namespace: infra}\nlisteners: [{name: web, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}]",
     );
     let pair = serde_json::json!({
-        "certificate": include_str!("../../../pipeline/tests/tls/prime256v1.crt"),
-        "key": include_str!("../../../pipeline/tests/tls/prime256v1.key"),
+        "certificate": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.crt"),
+        "key": include_str!("../../../../zone/pipeline/tests/tls/prime256v1.key"),
     });
     let newer = "ACMECertificate shop/b 3";
     for (id, hostname) in [("ACMECertificate shop/a 2", "a.com"), (newer, "b.com")] {

@@ -7,7 +7,7 @@ macro_rules! fixture {
     ($name:literal) => {
         include_str!(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../pipeline/tests/tls/",
+            "/../../zone/pipeline/tests/tls/",
             $name
         ))
     };
