@@ -1,10 +1,10 @@
 //! Records what each result was computed from, so that a change recomputes only those results.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use by_address::ByAddress;
+use imbl::{OrdMap, OrdSet};
 
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
@@ -38,19 +38,19 @@ pub(crate) enum ResolverInput {
 
 /// The inputs of results of one type, and the results that must be recomputed.
 #[derive(Clone, Debug)]
-pub(crate) struct InputIndex<K> {
-    inputs: BTreeMap<Arc<K>, Box<[Arc<ResolverInput>]>>,
+pub(crate) struct InputIndex<K: Ord> {
+    inputs: OrdMap<Arc<K>, Box<[Arc<ResolverInput>]>>,
     /// All readers of an input share one copy of it. An input can have many readers, so each is
     /// identified by the address of its key in `inputs`. No set is empty.
-    readers: BTreeMap<Arc<ResolverInput>, BTreeSet<ByAddress<Arc<K>>>>,
+    readers: OrdMap<Arc<ResolverInput>, OrdSet<ByAddress<Arc<K>>>>,
     pub(crate) dirty: BTreeSet<K>,
 }
 
-impl<K> Default for InputIndex<K> {
+impl<K: Ord> Default for InputIndex<K> {
     fn default() -> Self {
         Self {
-            inputs: BTreeMap::new(),
-            readers: BTreeMap::new(),
+            inputs: OrdMap::new(),
+            readers: OrdMap::new(),
             dirty: BTreeSet::new(),
         }
     }
@@ -64,22 +64,27 @@ impl<K: Ord + Clone> InputIndex<K> {
 
     /// Like [`Self::set`], without copying the key.
     pub(crate) fn set_shared(&mut self, key: &Arc<K>, inputs: BTreeSet<ResolverInput>) {
-        if let Some((reader, inputs)) = self.inputs.remove_entry(key) {
+        if let Some((reader, inputs)) = self.inputs.remove_with_key(key) {
             let reader = ByAddress(reader);
             for input in inputs {
-                if let Entry::Occupied(mut readers) = self.readers.entry(input)
-                    && readers.get_mut().remove(&reader)
-                    && readers.get().is_empty()
-                {
-                    readers.remove();
+                let Some(readers) = self.readers.get_mut(&input) else {
+                    continue;
+                };
+                readers.remove(&reader);
+                if readers.is_empty() {
+                    self.readers.remove(&input);
                 }
             }
         }
         let mut shared = Vec::with_capacity(inputs.len());
         for input in inputs {
-            let readers = self.readers.entry(Arc::new(input));
-            shared.push(Arc::clone(readers.key()));
-            readers.or_default().insert(ByAddress(Arc::clone(key)));
+            let input = match self.readers.get_key_value(&input) {
+                Some((known, _)) => Arc::clone(known),
+                None => Arc::new(input),
+            };
+            let readers = self.readers.entry(Arc::clone(&input)).or_default();
+            readers.insert(ByAddress(Arc::clone(key)));
+            shared.push(input);
         }
         if !shared.is_empty() {
             self.inputs.insert(key.clone(), shared.into());

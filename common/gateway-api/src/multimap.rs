@@ -1,22 +1,22 @@
 //! A map with several values per key.
 
-use std::collections::BTreeSet;
+use imbl::OrdSet;
 
-/// A sorted set of pairs. Most keys have one value, for which a nested `BTreeSet` would allocate
-/// room for eleven.
+/// A sorted set of pairs. Most keys have one value, for which a nested set would allocate
+/// a whole node. Clones share their memory.
 #[derive(Clone, Debug)]
-pub(crate) struct MultiMap<K, V>(
+pub(crate) struct MultiMap<K: Ord, V: Ord>(
     /// No stored value is `None`, which only serves as the start of a range.
-    BTreeSet<(K, Option<V>)>,
+    OrdSet<(K, Option<V>)>,
 );
 
-impl<K, V> Default for MultiMap<K, V> {
+impl<K: Ord, V: Ord> Default for MultiMap<K, V> {
     fn default() -> Self {
-        Self(BTreeSet::new())
+        Self(OrdSet::new())
     }
 }
 
-impl<K: Ord + Clone, V: Ord> MultiMap<K, V> {
+impl<K: Ord + Clone, V: Ord + Clone> MultiMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) {
         self.0.insert((key, Some(value)));
     }

@@ -1,9 +1,9 @@
 //! The decoded objects, indexed by the names that references use.
 
-use std::collections::BTreeMap;
 use std::convert::identity;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use torii_ir::tls::CaBundle;
 use torii_ir::{ResourceRef, Source};
 use torii_protection::budget::BudgetIndex;
@@ -73,7 +73,7 @@ impl ApiObject<RouteSpec> {
 /// The objects of one kind. A local and a global object can have the same name.
 #[derive(Debug)]
 pub(crate) struct ObjectTable<T> {
-    by_key: BTreeMap<ResourceKey, Arc<ApiObject<T>>>,
+    by_key: OrdMap<ResourceKey, Arc<ApiObject<T>>>,
     by_name: MultiMap<NamespacedName, ResourceKey>,
 }
 
@@ -89,7 +89,7 @@ impl<T> Clone for ObjectTable<T> {
 impl<T> Default for ObjectTable<T> {
     fn default() -> Self {
         Self {
-            by_key: BTreeMap::new(),
+            by_key: OrdMap::new(),
             by_name: MultiMap::default(),
         }
     }
@@ -189,7 +189,7 @@ pub(crate) struct ApiObjects {
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
     pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
     /// Shared with the store. A route is decoded only while it is resolved.
-    pub(crate) routes: BTreeMap<Arc<ResourceKey>, Arc<Resource>>,
+    pub(crate) routes: OrdMap<Arc<ResourceKey>, Arc<Resource>>,
     pub(crate) grants: ObjectTable<api::ReferenceGrant>,
     pub(crate) policies: ObjectTable<api::BackendTLSPolicy>,
     pub(crate) namespaces: ObjectTable<api::KubernetesNamespace>,
@@ -197,7 +197,7 @@ pub(crate) struct ApiObjects {
     pub(crate) secrets: ObjectTable<ParsedSecret>,
     pub(crate) ca_bundles: ObjectTable<Result<Arc<CaBundle>, String>>,
     /// Not decoded, because an invalid policy must still close its routes.
-    pub(crate) edge_policies: BTreeMap<ResourceKey, Resource>,
+    pub(crate) edge_policies: OrdMap<ResourceKey, Resource>,
     pub(crate) opaque_secrets: ObjectTable<api::OpaqueSecret>,
     pub(crate) config_maps: ObjectTable<api::ConfigMapData>,
     pub(crate) issuers: ObjectTable<IssuerMetadata>,

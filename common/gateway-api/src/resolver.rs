@@ -14,7 +14,7 @@ mod routes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 
 use torii_ir::ResourceRef;
 use torii_resource::edge::policy_kind;
@@ -83,12 +83,12 @@ struct GatewayBackends {
 type ServiceUser = (ServicePortUse, NamespacedName);
 
 /// Resolves the Gateway API objects of a zone. The result depends only on the current objects, not
-/// on the order of changes.
+/// on the order of changes. Clones share their memory.
 #[derive(Clone, Debug, Default)]
 pub struct GatewayResolver {
     objects: ApiObjects,
     /// Of all objects but routes.
-    keys: BTreeSet<ResourceKey>,
+    keys: OrdSet<ResourceKey>,
     /// The changes since the last flush.
     budget_changes: BTreeMap<ResourceKey, Option<Arc<Resource>>>,
     policy_inputs: InputIndex<ResourceKey>,
@@ -99,23 +99,23 @@ pub struct GatewayResolver {
     listener_policy_inputs: InputIndex<ResourceKey>,
     policies: TlsPolicyTable,
     edge: EdgePolicyTable,
-    listener_policies: BTreeMap<ResourceKey, OwnerPolicies>,
+    listener_policies: OrdMap<ResourceKey, OwnerPolicies>,
     /// The Gateways whose listeners use each ACMECertificate.
     certificate_users: MultiMap<ResourceKey, NamespacedName>,
     /// The number of filters in the routes of each Gateway that name an edge policy.
-    filter_users: BTreeMap<(ResourceKey, NamespacedName), usize>,
+    filter_users: OrdMap<(ResourceKey, NamespacedName), usize>,
     kuma: KumaAttachments,
     /// Edge policies and ACMECertificates.
     dirty_statuses: BTreeSet<ResourceKey>,
-    gateways: BTreeMap<NamespacedName, GatewayListeners>,
-    owners: BTreeMap<ResourceKey, Arc<ListenerOwner>>,
+    gateways: OrdMap<NamespacedName, GatewayListeners>,
+    owners: OrdMap<ResourceKey, Arc<ListenerOwner>>,
     parents: RouteParents,
-    routes: BTreeMap<Arc<ResourceKey>, AttachedRoute>,
+    routes: OrdMap<Arc<ResourceKey>, AttachedRoute>,
     shared: SharedValues,
-    listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
-    backends: BTreeMap<NamespacedName, GatewayBackends>,
+    listener_routes: OrdMap<ListenerKey, ListenerRoutes>,
+    backends: OrdMap<NamespacedName, GatewayBackends>,
     /// The number of routes of each Gateway that use a port.
-    service_users: BTreeMap<ServiceUser, usize>,
+    service_users: OrdMap<ServiceUser, usize>,
     mesh_lookups: MeshLookups,
     dirty_services: BTreeSet<NamespacedName>,
     /// The Gateway of each must be in `dirty_outputs`.

@@ -1,8 +1,9 @@
 //! Attaches routes to listeners.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
@@ -120,7 +121,7 @@ impl From<api::UDPRoute> for RouteSpec {
 }
 
 /// The Gateways and ListenerSets by kind and name. A local and a global one can have the same name.
-pub(crate) type RouteParents = BTreeMap<(&'static str, NamespacedName), Vec<Arc<RouteParent>>>;
+pub(crate) type RouteParents = OrdMap<(&'static str, NamespacedName), Vec<Arc<RouteParent>>>;
 
 /// Identifies a listener: the key of its Gateway or ListenerSet, and its name.
 pub(crate) type ListenerKey = (ResourceKey, Arc<str>);

@@ -3,7 +3,7 @@
 //! A certificate gets the challenge of a name only if the listener that serves the name uses its
 //! Secret. Otherwise any namespace could get a certificate for any hostname of a shared Gateway.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -58,13 +58,13 @@ impl ChallengeInputs {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayChallenges {
     pub(crate) answered: OrdMap<Arc<str>, Challenge>,
-    inputs: BTreeMap<Arc<OwnerId>, ChallengeInputs>,
+    inputs: OrdMap<Arc<OwnerId>, ChallengeInputs>,
     hosts: MultiMap<Host, Arc<OwnerId>>,
     uses: MultiMap<(ResourceKey, Arc<str>), Arc<OwnerId>>,
     /// The owners that use each certificate, with an index in their [`ChallengeInputs::uses`].
     users: MultiMap<ResourceKey, (Arc<OwnerId>, usize)>,
     /// The names of each certificate in use, each with why its challenge is not answered.
-    names: BTreeMap<ResourceKey, Vec<(ReversedHostname, Option<ApiFailure>)>>,
+    names: OrdMap<ResourceKey, Vec<(ReversedHostname, Option<ApiFailure>)>>,
     by_name: MultiMap<ReversedHostname, ResourceKey>,
     dirty_certificates: BTreeSet<ResourceKey>,
     dirty_hosts: BTreeSet<ReversedHostname>,

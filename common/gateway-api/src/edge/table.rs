@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::{OrdMap, OrdSet};
 use torii_resource::ResourceKey;
 use torii_resource::edge::{self, EdgeTarget, FieldRole};
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
@@ -130,10 +131,10 @@ impl ResolvedPolicy {
 /// All edge policies.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EdgePolicyTable {
-    by_key: BTreeMap<ResourceKey, CheckedEdgePolicy>,
+    by_key: OrdMap<ResourceKey, Arc<CheckedEdgePolicy>>,
     /// By the key that each target has in this zone.
     by_target: MultiMap<ResourceKey, ResourceKey>,
-    with_exemptions: BTreeSet<ResourceKey>,
+    with_exemptions: OrdSet<ResourceKey>,
 }
 
 impl EdgePolicyTable {
@@ -154,7 +155,7 @@ impl EdgePolicyTable {
                 targets.insert(target);
             }
             if let Some(new) = new.as_mut().filter(|new| new.resolved == old.resolved) {
-                new.resolved = old.resolved;
+                new.resolved = Arc::clone(&old.resolved);
                 is_same = (&new.targets, new.is_tenant) == (&old.targets, old.is_tenant)
                     && new.closed == old.closed;
             }
@@ -167,7 +168,7 @@ impl EdgePolicyTable {
             if !new.resolved.exemptions.routes().is_empty() {
                 self.with_exemptions.insert(key.clone());
             }
-            self.by_key.insert(key.clone(), new);
+            self.by_key.insert(key.clone(), Arc::new(new));
         }
         (!is_same).then_some(targets)
     }
@@ -177,7 +178,7 @@ impl EdgePolicyTable {
     }
 
     pub(crate) fn get(&self, key: &ResourceKey) -> Option<&CheckedEdgePolicy> {
-        self.by_key.get(key)
+        self.by_key.get(key).map(Arc::as_ref)
     }
 
     /// Returns the policies that name an object, each with the entry of `targetRefs`.
@@ -185,10 +186,7 @@ impl EdgePolicyTable {
         &'a self,
         object: &'a ResourceKey,
     ) -> impl Iterator<Item = (&'a CheckedEdgePolicy, &'a EdgeTarget)> {
-        let policies = self
-            .by_target
-            .get(object)
-            .filter_map(|key| self.by_key.get(key));
+        let policies = self.by_target.get(object).filter_map(|key| self.get(key));
         policies.flat_map(move |policy| {
             let targets = policy
                 .allowed_targets()
@@ -202,10 +200,7 @@ impl EdgePolicyTable {
         &'a self,
         gateway: &'a ResourceKey,
     ) -> impl Iterator<Item = &'a ClosedRequests> {
-        let policies = self
-            .by_target
-            .get(gateway)
-            .filter_map(|key| self.by_key.get(key));
+        let policies = self.by_target.get(gateway).filter_map(|key| self.get(key));
         let closed = policies.flat_map(|policy| &policy.closed);
         closed.filter(move |requests| requests.gateway == *gateway)
     }
