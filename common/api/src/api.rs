@@ -15,7 +15,6 @@ use torii_store::{Change, Store, View};
 
 use crate::authn::authz::AccessPolicyCache;
 use crate::login::OidcProviders;
-use crate::resources::budget::Budgets;
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::protection::Protection;
 use crate::resources::quota::Quotas;
@@ -128,10 +127,8 @@ pub struct Api {
     pub keys: TokenKeys,
     /// `None` if there are no zones to ask.
     pub(crate) planner: Option<crate::Planner>,
-    /// Decides which requests a write to `store` would open.
+    /// Decides which requests a write to `store` would open, and whether it costs a Gateway too much.
     pub(crate) protection: Arc<Protection>,
-    /// Decides whether a write to `store` costs a Gateway too much.
-    pub(crate) budgets: Arc<Budgets>,
     /// What each team has in `store`.
     pub(crate) quotas: Arc<Quotas>,
     /// The roles and bindings in `store`.
@@ -167,7 +164,6 @@ impl Api {
         Self {
             planner: None,
             protection: Arc::new(Protection::new(mode.clone())),
-            budgets: Arc::default(),
             quotas: Arc::default(),
             access: Arc::new(AccessPolicyCache::new(&store)),
             store,

@@ -1,7 +1,6 @@
 //! Reading, writing and watching resources, including the single write path.
 
 pub(crate) mod batch;
-pub(crate) mod budget;
 pub(crate) mod cascade;
 pub(crate) mod decode;
 pub mod default_generators;

@@ -14,9 +14,9 @@ use crate::backend_tls::{TlsPolicyTable, backend_name};
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
 use crate::failover::{FailoverScope, why_unsupported};
-use crate::gateway::RouteParent;
 use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
+use crate::parent::RouteParent;
 use crate::reference::{ApiFailure, ObjectReader, placeholder};
 
 /// The service that a [`MeshBackend`] refers to.
@@ -271,7 +271,10 @@ impl RouteBackends<'_, '_> {
     /// Returns the mesh service that stands for a Service that the zone lacks. Only a global route
     /// falls back to it.
     fn fallback(&mut self, used: &ServicePortUse) -> Option<Result<BackendTarget, ApiFailure>> {
-        if !self.route.is_global || self.usage == BackendUse::Udp {
+        if !self.route.is_global
+            || self.usage == BackendUse::Udp
+            || self.reader.objects.is_for_admission
+        {
             return None;
         }
         self.find_in_mesh(&MeshBackend::Tag(used.mesh_name()))

@@ -12,20 +12,9 @@ use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use crate::claims::PortClaims;
 use crate::listener::{AttachmentRules, CheckedListener};
 use crate::model::ResolvedCertificate;
-use crate::objects::{ApiObject, ApiObjects, ConfiguredClass, MeshedGateway};
+use crate::objects::{ApiObject, ApiObjects, MeshedGateway};
+use crate::parent::RouteParent;
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
-
-/// A Gateway or ListenerSet as routes see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RouteParent {
-    pub(crate) key: ResourceKey,
-    pub(crate) is_global: bool,
-    pub(crate) gateway: NamespacedName,
-    pub(crate) mesh: Arc<str>,
-    pub(crate) allows_external_name: bool,
-    /// `None` if the parent is rejected as a whole.
-    pub(crate) listeners: Option<Vec<AttachmentRules>>,
-}
 
 /// What an object with listeners is to its Gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,13 +69,13 @@ impl OwnerId {
 #[derive(Debug)]
 pub(crate) struct ListenerOwner {
     pub(crate) id: Arc<OwnerId>,
-    pub(crate) kind: &'static str,
     pub(crate) meta: SourceMeta,
     pub(crate) parent: Arc<RouteParent>,
     /// Empty if the object is rejected as a whole, unless its hostnames must stay closed.
     pub(crate) listeners: Vec<CheckedListener>,
     /// Only a Gateway has one.
     pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
+    is_rejected: bool,
     is_accepted: bool,
     conditions: Vec<ApiCondition>,
 }
@@ -99,9 +88,8 @@ impl ListenerOwner {
         reader: &mut ObjectReader<'_>,
     ) -> Option<Self> {
         let objects = reader.objects;
-        let name = &id.gateway;
-        let gateway = &**objects.gateways.find(name, true)?;
-        let class = find_class(gateway, reader);
+        let parent = objects.parents.get(&id.key)?;
+        let gateway = &**objects.gateways.get(&parent.gateway_key)?;
         let set = objects.listener_sets.get(&id.key);
         let meta = match set {
             Some(set) => &set.meta,
@@ -109,48 +97,28 @@ impl ListenerOwner {
         };
         let mut owner = Self {
             id: Arc::clone(id),
-            kind: set.map_or(gateway.resource.kind, |set| set.resource.kind),
             meta: meta.clone(),
-            parent: Arc::new(RouteParent {
-                key: meta.key.clone(),
-                is_global: meta.is_global,
-                gateway: name.clone(),
-                mesh: gateway.spec.mesh.clone(),
-                allows_external_name: matches!(class, Ok(Some(class)) if class.allows_external_name),
-                listeners: None,
-            }),
+            parent: Arc::clone(parent),
             listeners: Vec::new(),
             client_certificate: None,
+            is_rejected: false,
             is_accepted: false,
             conditions: Vec::new(),
         };
-        let rejection = class
-            .err()
-            .or_else(|| Some(ApiFailure::new("Invalid", gateway.unknown.in_object()?)));
-        if let Some(set) = set {
-            if rejection.is_some() || meta.is_global && !gateway.meta.is_global {
-                let message = format!("Gateway {name} is not accepted");
-                owner.reject(&ApiFailure::new("ParentNotAccepted", message));
-            } else {
-                owner.resolve_set(set, gateway, claims, reader);
-            }
-        } else if id.role == OwnerRole::Shadowed {
-            let message =
-                format!("the zone has its own Gateway {name}: rename or delete one of the two");
-            owner.reject(&ApiFailure::new("NameTaken", message));
-        } else if let Some(why) = rejection {
-            owner.reject(&why);
-        } else {
-            owner.resolve_gateway(gateway, claims, reader);
+        match (&parent.listeners, set) {
+            (Err(why), _) => owner.reject(why),
+            (Ok(_), Some(set)) => owner.resolve_set(set, gateway, claims, reader),
+            (Ok(_), None) => owner.resolve_gateway(gateway, claims, reader),
         }
         Some(owner)
     }
 
     fn reject(&mut self, why: &ApiFailure) {
+        self.is_rejected = true;
         self.conditions = vec![why.condition(ACCEPTED), why.condition(PROGRAMMED)];
     }
 
-    /// Lets routes attach, and accepts the object if any of its listeners is valid.
+    /// Accepts the object if any of its listeners is valid.
     fn accept(&mut self, is_valid: fn(&CheckedListener) -> bool) {
         let listeners = &self.listeners;
         let invalid: Vec<_> = listeners
@@ -169,14 +137,12 @@ impl ListenerOwner {
             ApiCondition::new(ACCEPTED, is_accepted, "ListenersNotValid", &message)
         }];
         if !is_accepted {
-            let reason = match self.kind {
+            let reason = match self.parent.kind {
                 "Gateway" => "Invalid",
                 _ => "ListenersNotValid",
             };
             conditions.push(ApiCondition::new(PROGRAMMED, false, reason, message));
         }
-        let rules = listeners.iter().map(|listener| listener.rules.clone());
-        Arc::make_mut(&mut self.parent).listeners = Some(rules.collect());
         self.is_accepted = is_accepted;
         self.conditions = conditions;
     }
@@ -189,17 +155,6 @@ impl ListenerOwner {
         reader: &mut ObjectReader<'_>,
     ) {
         let name = &gateway.meta.name;
-        let allowed = gateway
-            .spec
-            .spec
-            .allowed_listeners
-            .as_ref()
-            .and_then(|allowed| allowed.namespaces.as_ref());
-        if !reader.selects(allowed, "None", &name.namespace, &set.meta) {
-            let message =
-                format!("spec.allowedListeners of Gateway {name} does not include this namespace");
-            return self.reject(&ApiFailure::new("NotAllowed", message));
-        }
         let over_budget = reader.objects.budgets.rejection(name, &set.meta.key);
         if over_budget.as_ref().is_none_or(|cause| cause.is_closed()) {
             self.listeners = check(&set.spec.listeners, set, gateway, reader);
@@ -278,8 +233,16 @@ impl ListenerOwner {
     }
 
     /// Returns whether the object is rejected as a whole.
-    pub(crate) fn is_rejected(&self) -> bool {
-        self.parent.listeners.is_none()
+    pub(crate) const fn is_rejected(&self) -> bool {
+        self.is_rejected
+    }
+
+    /// Returns the listeners that routes and policies can select, unless the object is rejected as a whole.
+    pub(crate) fn selectable(&self) -> Option<&[AttachmentRules]> {
+        if self.is_rejected {
+            return None;
+        }
+        self.parent.listeners.as_deref().ok()
     }
 
     pub(crate) fn is_accepted_set(&self) -> bool {
@@ -307,28 +270,4 @@ fn check<T>(
         .enumerate()
         .map(|(index, spec)| CheckedListener::new(index, spec, owner, gateway, reader))
         .collect()
-}
-
-/// A stored Gateway is Torii's unless its class is stored too and names another controller.
-fn find_class<'a>(
-    gateway: &ApiObject<MeshedGateway>,
-    reader: &mut ObjectReader<'a>,
-) -> Result<Option<&'a ConfiguredClass>, ApiFailure> {
-    let name = NamespacedName::new("", &gateway.spec.spec.gateway_class_name);
-    reader.depend_on("GatewayClass", &name);
-    let Some(class) = reader.objects.classes.find(&name, gateway.meta.is_global) else {
-        return Ok(None);
-    };
-    let cause = if !class.spec.is_own {
-        format!(
-            "belongs to another controller: use a class of {}",
-            api::CONTROLLER
-        )
-    } else if let Some(cause) = class.unknown.in_object() {
-        format!("is not accepted: {cause}")
-    } else {
-        return Ok(Some(&class.spec));
-    };
-    let message = format!("spec.gatewayClassName: GatewayClass {name} {cause}");
-    Err(ApiFailure::new("Invalid", message))
 }

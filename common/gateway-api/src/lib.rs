@@ -6,9 +6,13 @@
 //! # Where decisions are made
 //!
 //! - Which Services fail over to which zones, and what a zone offers: `failover.rs`.
+//! - Which routes and ListenerSets attach to which listeners: `route.rs` and `parent.rs`.
+//! - What an object costs a shared Gateway, and whether it fits its namespace's budget: `cost.rs`
+//!   and `account.rs` in `budget`.
 
 mod backend;
 mod backend_tls;
+mod budget;
 mod claims;
 mod dependencies;
 pub mod edge;
@@ -18,6 +22,7 @@ mod listener;
 mod model;
 mod multimap;
 mod objects;
+mod parent;
 mod reference;
 mod resolver;
 mod route;
@@ -25,6 +30,7 @@ mod rule;
 mod secret;
 
 pub use backend::{FoundService, MeshServiceLookup};
+pub use budget::{OverBudget, names_foreign_parent};
 pub use failover::{FailoverScope, RemoteZone, ResolvedFailover, ServiceZones};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerChange, ListenerId, ListenerProtocol,
@@ -32,7 +38,12 @@ pub use model::{
     ResolvedListeners, ResolvedMatch, ResolvedMirror, ResolvedRedirect, ResolvedRetry,
     ResolvedRoute, ResolvedRule, ResolvedService, RouteKind, ServicePortUse,
 };
-pub use resolver::{GatewayChange, GatewayResolver, KumaOriginLookup, ResolverChanges};
+pub use parent::{ParentListener, RouteAttacher};
+pub use resolver::{
+    AdmissionResolver, GatewayChange, GatewayResolver, KumaOriginLookup, OwnedListeners,
+    ResolverChanges, ServedRoute,
+};
+pub use route::ListenerKey;
 pub use secret::{needs_previous_version, server_certificate};
 pub use torii_resource::gateway_api::MeshBackend;
 

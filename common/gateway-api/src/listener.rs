@@ -1,5 +1,6 @@
 //! Validates a listener, and builds its status.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -15,15 +16,54 @@ use crate::model::{ClientValidation, ListenerProtocol, ResolvedListener, RouteKi
 use crate::objects::{ApiObject, MeshedGateway};
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs, target};
 
+const PORTS: RangeInclusive<u32> = 1..=65_535;
+
 /// What decides whether a route attaches to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AttachmentRules {
     pub(crate) name: Arc<str>,
     pub(crate) port: u32,
+    /// Empty if it is invalid.
     pub(crate) hostname: Arc<str>,
     pub(crate) is_passthrough: bool,
     pub(crate) kinds: Vec<RouteKind>,
     pub(crate) namespaces: Option<NamespaceSelection>,
+}
+
+impl AttachmentRules {
+    /// No kind of route attaches to a listener whose protocol, port or hostname is invalid.
+    pub(crate) fn new(spec: &api::Listener) -> Self {
+        let protocol = protocol(spec).ok();
+        let written = match protocol {
+            Some(ListenerProtocol::Tcp | ListenerProtocol::Udp) => None,
+            _ => spec.hostname.as_deref(),
+        };
+        let hostname = hostname::normalize(written.unwrap_or_default());
+        let mut kinds = Vec::new();
+        if let Some(protocol) = protocol
+            && hostname.is_some()
+            && PORTS.contains(&spec.port)
+        {
+            if listed_kinds(spec).is_empty() {
+                kinds = supported_kinds(protocol).to_vec();
+            }
+            for wanted in listed_kinds(spec) {
+                let kind = find_kind(protocol, &wanted.kind, wanted.group.as_deref());
+                if let Some(kind) = kind.filter(|kind| !kinds.contains(kind)) {
+                    kinds.push(kind);
+                }
+            }
+        }
+        let allowed = spec.allowed_routes.as_ref();
+        Self {
+            name: spec.name.as_str().into(),
+            port: spec.port,
+            hostname: hostname.unwrap_or_default().into(),
+            is_passthrough: protocol == Some(ListenerProtocol::TlsPassthrough),
+            kinds,
+            namespaces: allowed.and_then(|allowed| allowed.namespaces.clone()),
+        }
+    }
 }
 
 /// A listener of a Gateway or ListenerSet, valid or not.
@@ -50,41 +90,24 @@ impl CheckedListener {
     ) -> Self {
         let field = format!("spec.listeners[{index}]");
         let protocol = protocol(spec).map_err(|failure| failure.at(&field));
-        let has_hostname = !matches!(protocol, Ok(ListenerProtocol::Tcp | ListenerProtocol::Udp));
-        let written = if has_hostname {
-            spec.hostname.as_deref()
-        } else {
-            None
-        };
-        let hostname = hostname::normalize(written.unwrap_or_default());
         let mut listener = Self {
-            rules: AttachmentRules {
-                name: spec.name.as_str().into(),
-                port: spec.port,
-                hostname: hostname.as_deref().unwrap_or_default().into(),
-                is_passthrough: protocol == Ok(ListenerProtocol::TlsPassthrough),
-                kinds: Vec::new(),
-                namespaces: spec
-                    .allowed_routes
-                    .as_ref()
-                    .and_then(|all| all.namespaces.clone()),
-            },
+            rules: AttachmentRules::new(spec),
             secrets: Vec::new(),
             resolved: None,
             rejection: None,
             unresolved: Vec::new(),
             conflict: None,
         };
-        let protocol = protocol.and_then(|protocol| match (spec.port, hostname) {
-            (1..=65_535, Some(_)) => Ok(protocol),
-            (_, Some(_)) => Err(ApiFailure::new(
-                "PortUnavailable",
-                format!("{field}.port: must be from 1 to 65535"),
-            )),
-            (_, None) => Err(ApiFailure::new(
-                "UnsupportedValue",
-                format!("{field}.hostname: must be a DNS name or *.DOMAIN"),
-            )),
+        let protocol = protocol.and_then(|protocol| {
+            if listener.rules.hostname.is_empty() {
+                let message = format!("{field}.hostname: must be a DNS name or *.DOMAIN");
+                Err(ApiFailure::new("UnsupportedValue", message))
+            } else if PORTS.contains(&spec.port) {
+                Ok(protocol)
+            } else {
+                let message = format!("{field}.port: must be from 1 to 65535");
+                Err(ApiFailure::new("PortUnavailable", message))
+            }
         });
         match protocol {
             Err(failure) => listener.rejection = Some(failure),
@@ -118,7 +141,7 @@ impl CheckedListener {
                     );
                     listener.rejection = Some(ApiFailure::new("PortUnavailable", message));
                 }
-                listener.add_kinds(protocol, spec, &field);
+                listener.check_kinds(protocol, spec, &field);
                 listener.resolved = Some(resolved);
             }
         }
@@ -128,39 +151,18 @@ impl CheckedListener {
         listener
     }
 
-    fn add_kinds(&mut self, protocol: ListenerProtocol, spec: &api::Listener, field: &str) {
-        let supported: &[RouteKind] = match protocol {
-            ListenerProtocol::Http | ListenerProtocol::Https => &[RouteKind::Http, RouteKind::Grpc],
-            ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => &[RouteKind::Tls],
-            ListenerProtocol::TlsClosed => &[],
-            ListenerProtocol::Tcp => &[RouteKind::Tcp],
-            ListenerProtocol::Udp => &[RouteKind::Udp],
-        };
-        let listed = spec
-            .allowed_routes
-            .as_ref()
-            .map_or(&[][..], |all| &all.kinds);
-        if listed.is_empty() {
-            self.rules.kinds = supported.to_vec();
-        }
-        for (index, wanted) in listed.iter().enumerate() {
-            let is_api = wanted.group.as_deref().unwrap_or(api::GROUP) == api::GROUP;
-            match supported
-                .iter()
-                .find(|kind| is_api && kind.name() == wanted.kind)
-            {
-                Some(kind) if self.rules.kinds.contains(kind) => {}
-                Some(kind) => self.rules.kinds.push(*kind),
-                None => {
-                    let names: Vec<_> = supported.iter().map(|kind| kind.name()).collect();
-                    let message = format!(
-                        "{field}.allowedRoutes.kinds[{index}]: a {} listener supports only {}",
-                        spec.protocol,
-                        names.join(" and ")
-                    );
-                    self.unresolved
-                        .push(ApiFailure::new("InvalidRouteKinds", message));
-                }
+    fn check_kinds(&mut self, protocol: ListenerProtocol, spec: &api::Listener, field: &str) {
+        for (index, wanted) in listed_kinds(spec).iter().enumerate() {
+            if find_kind(protocol, &wanted.kind, wanted.group.as_deref()).is_none() {
+                let supported = supported_kinds(protocol).iter();
+                let names: Vec<_> = supported.map(|kind| kind.name()).collect();
+                let message = format!(
+                    "{field}.allowedRoutes.kinds[{index}]: a {} listener supports only {}",
+                    spec.protocol,
+                    names.join(" and ")
+                );
+                self.unresolved
+                    .push(ApiFailure::new("InvalidRouteKinds", message));
             }
         }
     }
@@ -360,4 +362,25 @@ fn terminates_tls(protocol: ListenerProtocol) -> bool {
         protocol,
         ListenerProtocol::Https | ListenerProtocol::TlsTerminate
     )
+}
+
+fn listed_kinds(spec: &api::Listener) -> &[api::RouteGroupKind] {
+    let allowed = spec.allowed_routes.as_ref();
+    allowed.map_or(&[], |allowed| &allowed.kinds)
+}
+
+const fn supported_kinds(protocol: ListenerProtocol) -> &'static [RouteKind] {
+    match protocol {
+        ListenerProtocol::Http | ListenerProtocol::Https => &[RouteKind::Http, RouteKind::Grpc],
+        ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => &[RouteKind::Tls],
+        ListenerProtocol::TlsClosed => &[],
+        ListenerProtocol::Tcp => &[RouteKind::Tcp],
+        ListenerProtocol::Udp => &[RouteKind::Udp],
+    }
+}
+
+fn find_kind(protocol: ListenerProtocol, name: &str, group: Option<&str>) -> Option<RouteKind> {
+    let is_api = group.unwrap_or(api::GROUP) == api::GROUP;
+    let mut supported = supported_kinds(protocol).iter().copied();
+    supported.find(|kind| is_api && kind.name() == name)
 }

@@ -1,25 +1,29 @@
 //! The decoded objects, indexed by the names that references use.
 
+mod table;
+
 use std::convert::identity;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use torii_ir::tls::CaBundle;
 use torii_ir::{ResourceRef, Source};
-use torii_protection::budget::BudgetIndex;
 use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata, RetainedMatches};
-use torii_resource::gateway_api::budget::BudgetResource;
+use torii_resource::gateway_api::budget::{BudgetResource, GatewayCost};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
 
+use crate::budget::BudgetIndex;
 use crate::dependencies::ResolverInput;
 use crate::edge::closed::policy_key;
 use crate::failover::FailoverTable;
 use crate::model::RouteKind;
 use crate::multimap::MultiMap;
+use crate::parent::ParentTable;
 use crate::route::RouteSpec;
 use crate::secret::ParsedSecret;
+use table::ObjectTable;
 
 /// A decoded object.
 #[derive(Clone, Debug)]
@@ -70,100 +74,6 @@ impl ApiObject<RouteSpec> {
     }
 }
 
-/// The objects of one kind. A local and a global object can have the same name.
-#[derive(Debug)]
-pub(crate) struct ObjectTable<T> {
-    by_key: OrdMap<ResourceKey, Arc<ApiObject<T>>>,
-    by_name: MultiMap<NamespacedName, ResourceKey>,
-}
-
-impl<T> Clone for ObjectTable<T> {
-    fn clone(&self) -> Self {
-        Self {
-            by_key: self.by_key.clone(),
-            by_name: self.by_name.clone(),
-        }
-    }
-}
-
-impl<T> Default for ObjectTable<T> {
-    fn default() -> Self {
-        Self {
-            by_key: OrdMap::new(),
-            by_name: MultiMap::default(),
-        }
-    }
-}
-
-/// The previous and the current version of an object.
-type Versions<T> = [Option<Arc<ApiObject<T>>>; 2];
-
-impl<T> ObjectTable<T> {
-    fn put(&mut self, key: &ResourceKey, new: Option<ApiObject<T>>) -> Versions<T> {
-        let before = self.by_key.remove(key);
-        let new = new.map(Arc::new);
-        if let Some(before) = &before {
-            self.by_name.remove(before.meta.name.clone(), key.clone());
-        }
-        if let Some(new) = &new {
-            self.by_name.insert(new.meta.name.clone(), key.clone());
-            self.by_key.insert(key.clone(), new.clone());
-        }
-        [before, new]
-    }
-
-    pub(crate) fn get(&self, key: &ResourceKey) -> Option<&Arc<ApiObject<T>>> {
-        self.by_key.get(key)
-    }
-
-    /// Returns the objects with this name.
-    pub(crate) fn named<'a>(
-        &'a self,
-        name: &NamespacedName,
-    ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> + use<'a, T> {
-        let keys = self.by_name.get(name);
-        keys.filter_map(|key| self.by_key.get(key))
-    }
-
-    /// Returns the object that a reference finds. The zone's own object wins, and only a global
-    /// object can refer to another global one.
-    pub(crate) fn find(
-        &self,
-        name: &NamespacedName,
-        from_global: bool,
-    ) -> Option<&Arc<ApiObject<T>>> {
-        let visible = self
-            .named(name)
-            .filter(|found| from_global || !found.meta.is_global);
-        visible.min_by_key(|found| found.meta.is_global)
-    }
-
-    /// Returns the object with this name that was written in the same place as `other`.
-    pub(crate) fn written_with(
-        &self,
-        name: &NamespacedName,
-        other: &SourceMeta,
-    ) -> Option<&Arc<ApiObject<T>>> {
-        self.named(name)
-            .find(|found| found.meta.is_global == other.is_global)
-    }
-
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<ApiObject<T>>> {
-        self.by_key.values()
-    }
-
-    pub(crate) fn in_namespace<'a>(
-        &'a self,
-        namespace: &'a str,
-    ) -> impl Iterator<Item = &'a Arc<ApiObject<T>>> {
-        let names = self
-            .by_name
-            .iter_from(NamespacedName::new(namespace, ""))
-            .take_while(move |(name, _)| *name.namespace == *namespace);
-        names.filter_map(|(_, key)| self.by_key.get(key))
-    }
-}
-
 /// What the spec and the labels of a GatewayClass say.
 #[derive(Debug)]
 pub(crate) struct ConfiguredClass {
@@ -178,6 +88,8 @@ pub(crate) struct ConfiguredClass {
 pub(crate) struct MeshedGateway {
     pub(crate) spec: api::Gateway,
     pub(crate) mesh: Arc<str>,
+    /// What each other namespace may use.
+    pub(crate) budget: GatewayCost,
     pub(crate) invalid_budget: Option<BudgetResource>,
 }
 
@@ -208,9 +120,12 @@ pub(crate) struct ApiObjects {
     pub(crate) retained: ObjectTable<RetainedMatches>,
     pub(crate) retained_by_policy: MultiMap<ResourceKey, ResourceKey>,
     pub(crate) failover: FailoverTable,
+    pub(crate) parents: ParentTable,
     pub(crate) budgets: BudgetIndex,
     /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
     pub(crate) has_placeholders: bool,
+    /// Whether every reference is assumed to be permitted, and every Service to be in the zone.
+    pub(crate) is_for_admission: bool,
 }
 
 /// What a changed object affects.
@@ -311,6 +226,9 @@ impl ApiObjects {
                 let new = change.decode::<api::Gateway, _>(resource, |spec| MeshedGateway {
                     spec,
                     mesh: mesh.unwrap_or("default").into(),
+                    budget: resource
+                        .map(|gateway| GatewayCost::limit(&gateway.labels))
+                        .unwrap_or_default(),
                     invalid_budget: BudgetResource::ALL.into_iter().find(|limited| {
                         resource.is_some_and(|gateway| limited.is_invalid_in(&gateway.labels))
                     }),

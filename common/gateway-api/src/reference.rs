@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use torii_ir::ResourceRef;
 use torii_ir::tls::{CaBundle, ServerCertificate};
-use torii_protection::budget::OverBudget;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{ApiCondition, ApiConditionStatus, RESOLVED_REFS};
 use torii_resource::gateway_api::{self as api, NamespacedName, ObjectRef, SourceMeta};
 
+use crate::budget::OverBudget;
 use crate::dependencies::ResolverInput;
 use crate::model::ResolvedCertificate;
 use crate::objects::ApiObjects;
@@ -130,7 +130,7 @@ impl<'a> ObjectReader<'a> {
         kind: &str,
         to: &NamespacedName,
     ) -> Result<(), ApiFailure> {
-        if from.name.namespace == to.namespace {
+        if from.name.namespace == to.namespace || self.objects.is_for_admission {
             return Ok(());
         }
         self.inputs

@@ -1,9 +1,10 @@
 //! Keeps the resolved Gateways and all statuses up to date as objects change.
 //!
-//! A flush resolves budgets, policies, listeners, routes and then Services. Each step marks what the
+//! A flush resolves parents, budgets, policies, listeners, routes and then Services. Each step marks what the
 //! later ones must recompute, so its cost is proportional to the change. Only a change to a Gateway
 //! itself, or to its policies, visits all its ListenerSets.
 
+mod admission;
 mod budget;
 mod edge;
 mod failover;
@@ -35,13 +36,14 @@ use crate::model::{
 use crate::multimap::MultiMap;
 use crate::objects::ApiObjects;
 use crate::reference::ObjectReader;
-use crate::route::{ListenerKey, RouteParents};
+use crate::route::ListenerKey;
 
 use edge::OwnerPolicies;
 use kuma::KumaAttachments;
 use listeners::GatewayListeners;
 use routes::{AttachedRoute, SharedValues};
 
+pub use admission::{AdmissionResolver, OwnedListeners, ServedRoute};
 pub use kuma::KumaOriginLookup;
 
 /// A Gateway that was added, changed or removed.
@@ -60,6 +62,10 @@ pub struct ResolverChanges {
     pub gateways: Vec<GatewayChange>,
     /// The meshes whose [edge policies](GatewayResolver::mesh_policies) changed.
     pub meshes: Vec<Arc<str>>,
+    /// The Gateways and ListenerSets whose listeners may have changed.
+    pub owners: Vec<ResourceKey>,
+    /// The routes whose rules or listeners changed.
+    pub routes: Vec<Arc<ResourceKey>>,
     /// The routes that cannot be decoded, and why. They are treated as removed.
     pub undecodable: Vec<(ResourceKey, String)>,
 }
@@ -92,7 +98,8 @@ pub struct GatewayResolver {
     /// The changes since the last flush.
     budget_changes: BTreeMap<ResourceKey, Option<Arc<Resource>>>,
     policy_inputs: InputIndex<ResourceKey>,
-    /// Of Gateways and ListenerSets.
+    /// Both of Gateways and ListenerSets.
+    parent_inputs: InputIndex<ResourceKey>,
     owner_inputs: InputIndex<ResourceKey>,
     route_inputs: InputIndex<ResourceKey>,
     edge_inputs: InputIndex<ResourceKey>,
@@ -109,7 +116,6 @@ pub struct GatewayResolver {
     dirty_statuses: BTreeSet<ResourceKey>,
     gateways: OrdMap<NamespacedName, GatewayListeners>,
     owners: OrdMap<ResourceKey, Arc<ListenerOwner>>,
-    parents: RouteParents,
     routes: OrdMap<Arc<ResourceKey>, AttachedRoute>,
     shared: SharedValues,
     listener_routes: OrdMap<ListenerKey, ListenerRoutes>,
@@ -161,11 +167,12 @@ impl GatewayResolver {
         for input in &change.inputs {
             self.policy_inputs.invalidate(input);
             self.edge_inputs.invalidate(input);
+            self.parent_inputs.invalidate(input);
             self.owner_inputs.invalidate(input);
             self.listener_policy_inputs.invalidate(input);
             self.route_inputs.invalidate(input);
         }
-        self.owner_inputs.dirty.extend(change.owners);
+        self.parent_inputs.dirty.extend(change.owners);
         self.edge_inputs.dirty.extend(change.edge_policies);
         self.dirty_services.extend(change.services);
         match key.kind.as_str() {
@@ -189,16 +196,20 @@ impl GatewayResolver {
         mesh: MeshServiceLookup<'_>,
         origin: KumaOriginLookup<'_>,
     ) -> ResolverChanges {
-        self.update_budgets();
+        let mut changes = ResolverChanges::default();
+        // A budget counts what attaches to a parent, and then decides which of that is resolved.
+        let parents = self.update_parents();
+        self.update_budgets(parents);
         self.update_mesh_lookups(mesh);
         let mut policies = std::mem::take(&mut self.policy_inputs.dirty);
         for key in &policies {
             self.update_policy(key);
         }
         self.update_edge_policies();
-        self.update_listeners();
+        changes.owners = self.update_listeners();
         self.update_listener_policies(mesh);
-        let undecodable = self.update_routes(mesh);
+        // Listener policies and routes both mark the Services that they use.
+        self.update_routes(mesh, &mut changes);
         for service in std::mem::take(&mut self.dirty_services) {
             self.update_service(&service);
             policies.extend(
@@ -210,14 +221,11 @@ impl GatewayResolver {
         for key in &policies {
             self.update_policy_status(key);
         }
-        let meshes = self.update_kuma(mesh, origin);
+        changes.meshes = self.update_kuma(mesh, origin);
         self.mark_failover_statuses();
         self.update_edge_statuses();
-        ResolverChanges {
-            gateways: self.update_outputs(),
-            meshes,
-            undecodable,
-        }
+        changes.gateways = self.update_outputs();
+        changes
     }
 
     /// Returns the edge policies of a mesh's MeshGateways, if there are any.

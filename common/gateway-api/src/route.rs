@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use imbl::OrdMap;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::acceptance::intersection;
-use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
+use torii_resource::gateway_api::{self as api, ParentRef};
 use torii_resource::hostname;
 
 use crate::dependencies::ResolverInput;
-use crate::gateway::RouteParent;
 use crate::listener::AttachmentRules;
 use crate::model::RouteKind;
 use crate::objects::ApiObject;
+use crate::parent::RouteParent;
 use crate::reference::{ApiFailure, ObjectReader};
 
 /// A route of any kind.
@@ -120,11 +119,8 @@ impl From<api::UDPRoute> for RouteSpec {
     }
 }
 
-/// The Gateways and ListenerSets by kind and name. A local and a global one can have the same name.
-pub(crate) type RouteParents = OrdMap<(&'static str, NamespacedName), Vec<Arc<RouteParent>>>;
-
 /// Identifies a listener: the key of its Gateway or ListenerSet, and its name.
-pub(crate) type ListenerKey = (ResourceKey, Arc<str>);
+pub type ListenerKey = (ResourceKey, Arc<str>);
 
 /// The result of one `parentRef`.
 #[derive(Debug)]
@@ -137,11 +133,11 @@ pub(crate) struct ParentAttachment<'a> {
 
 /// Returns the result of each `parentRef` that names a stored object. Others belong to another
 /// controller, or to nothing.
-pub(crate) fn attach<'a>(
+pub(crate) fn attach<'a, 'b: 'a>(
     route: &'a ApiObject<RouteSpec>,
-    parents: &'a RouteParents,
-    reader: &mut ObjectReader<'_>,
+    reader: &mut ObjectReader<'b>,
 ) -> Vec<ParentAttachment<'a>> {
+    let objects = reader.objects;
     let attachments = route.spec.parents.iter().filter_map(|reference| {
         let (kind, name) = reference.target(&route.meta.name.namespace)?;
         let kind = ["Gateway", "ListenerSet"]
@@ -150,37 +146,38 @@ pub(crate) fn attach<'a>(
         reader
             .inputs
             .insert(ResolverInput::Parent(kind, name.clone()));
-        // A global route never attaches to a zone's own Gateway.
-        let candidates = parents
-            .get(&(kind, name.clone()))?
-            .iter()
-            .map(Arc::as_ref)
-            .filter(|parent| parent.is_global || !route.meta.is_global);
-        let parent = candidates.min_by_key(|parent| parent.is_global)?;
+        let parent = objects.parents.find(kind, &name, &route.meta)?;
         Some(ParentAttachment {
             reference,
             parent,
-            listeners: select(route, reference, parent, &name, reader),
+            listeners: select(route, reference, parent, reader),
         })
     });
     attachments.collect()
+}
+
+/// Says why no route attaches to a parent that is rejected as a whole.
+pub(crate) fn not_accepted(parent: &RouteParent) -> ApiFailure {
+    let RouteParent { kind, name, .. } = parent;
+    let message = format!("{kind} {name} is not accepted: see its conditions");
+    ApiFailure::new("NoMatchingParent", message)
 }
 
 fn select<'a>(
     route: &ApiObject<RouteSpec>,
     reference: &ParentRef,
     parent: &'a RouteParent,
-    name: &NamespacedName,
     reader: &mut ObjectReader<'_>,
 ) -> Result<Vec<&'a AttachmentRules>, ApiFailure> {
+    let name = &parent.name;
     let fail = |reason, cause: &str| {
         Err(ApiFailure::new(
             reason,
             format!("{} {name} {cause}", parent.key.kind),
         ))
     };
-    let Some(all) = &parent.listeners else {
-        return fail("NoMatchingParent", "is not accepted: see its conditions");
+    let Ok(all) = &parent.listeners else {
+        return Err(not_accepted(parent));
     };
     let mut listeners: Vec<_> = all.iter().collect();
     listeners.retain(|listener| {

@@ -199,8 +199,12 @@ impl CheckedRules {
                 "answers 500"
             };
             self.errors.push(format!("{cause}; the rule {effect}"));
+            // Admission must still see which restrictions the requests had.
+            let mut policies = rule.policies.into_vec();
+            policies.retain(|attached| attached.policy.fails_closed());
             rule = ResolvedRule {
                 name: rule.name,
+                policies: policies.into(),
                 matches: rule.matches,
                 is_invalid: true,
                 ..ResolvedRule::default()
@@ -282,6 +286,7 @@ fn forward(
         .filter_map(|(index, spec)| backend(index, spec, field, backends))
         .collect();
     rule.has_only_zero_weights = resolved.is_empty() && !references.is_empty();
+    filter::add_policies(rule, filters, field, backends)?;
     for mut backend in resolved {
         let index = backend.index;
         let field = format!("{field}.backendRefs[{index}]");

@@ -28,7 +28,7 @@ impl Search<'_> {
         protected: &RouteMatch,
         other: &RouteMatch,
     ) -> Result<bool, TooComplex> {
-        Ok(!protected.rule.backends.may_share(&other.rule.backends)
+        Ok(!protected.rule.backends.may_share(&other.rule.backends.all)
             && self.is_narrower(&other.requests, &protected.requests)?)
     }
 

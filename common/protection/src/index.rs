@@ -2,52 +2,38 @@
 
 mod dependents;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use torii_resource::edge::{GatewayPort, MatchKind, Requests, RetainedMatches};
-use torii_resource::gateway_api::{self as api, SourceMeta};
-use torii_resource::labels::ORIGIN_ZONE;
-use torii_resource::meta::label;
+use torii_gateway_api::{AdmissionResolver, OverBudget};
+use torii_resource::edge::{GatewayPort, MatchKind, Requests, RetainedMatches, policy_kind};
+use torii_resource::gateway_api::{EDGE_KINDS, SourceMeta};
+use torii_resource::wildcard::covering;
 use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey};
 
-use crate::budget::KeyPairs;
-use crate::listener::{Listener, PARENT_KINDS};
+use crate::listener::{Listener, PARENT_KINDS, Parent};
 use crate::overlap::common_segments;
 use crate::policy::{RESTRICTION_KINDS, Restriction};
-use crate::route::{ROUTE_KINDS, Route, RouteMatch};
-
-pub(crate) const NAMESPACE_KIND: &str = "KubernetesNamespace";
+use crate::route::{KUMA_ROUTE_KINDS, ROUTE_KINDS, Route, RouteMatch};
 
 /// The matches of one hostname, by their [`common_segments`], their route and their position in it.
 type HostMatches = OrdMap<(String, Option<(ResourceKey, usize)>), Arc<RouteMatch>>;
-
-/// A Gateway, ListenerSet or MeshGateway.
-#[derive(Debug)]
-pub(crate) struct Parent {
-    pub(crate) resource: Arc<Resource>,
-    pub(crate) listeners: Vec<Arc<Listener>>,
-}
 
 /// A port and a reversed hostname, so that the names below a wildcard are next to each other.
 type HostKey = (Arc<GatewayPort>, String);
 
 /// What the decision reads from the resources of one control plane.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct ProtectionIndex {
     is_zone: bool,
-    namespaces: OrdMap<ResourceKey, Arc<api::KubernetesNamespace>>,
+    pub(crate) resolver: AdmissionResolver,
     pub(crate) parents: OrdMap<ResourceKey, Arc<Parent>>,
     /// Each list is sorted by precedence.
     listeners: OrdMap<HostKey, Vec<Arc<Listener>>>,
     /// The number of matches of MeshHTTPRoutes on a listener. They replace its MeshGatewayRoutes.
     mesh_http_matches: OrdMap<HostKey, usize>,
     pub(crate) routes: OrdMap<ResourceKey, Arc<Route>>,
-    /// The routes that name each Gateway or ListenerSet, by the key that it was written with.
-    routes_by_parent: KeyPairs,
-    /// The ListenerSets that name each Gateway, by the key that it was written with.
-    sets_by_gateway: KeyPairs,
     hosts: OrdMap<HostKey, HostMatches>,
     pub(crate) policies: OrdMap<ResourceKey, Arc<Restriction>>,
     pub(crate) by_target: OrdMap<ResourceKey, OrdSet<ResourceKey>>,
@@ -67,21 +53,29 @@ pub(crate) struct Affected {
     pub(crate) parents: BTreeSet<ResourceKey>,
 }
 
-fn host_key(port: &Arc<GatewayPort>, hostname: &str) -> HostKey {
-    (Arc::clone(port), hostname.chars().rev().collect())
+/// A write, and what a store has before and after it.
+#[derive(Debug)]
+pub struct ResolvedWrite<'a> {
+    pub(crate) before: &'a ProtectionIndex,
+    pub(crate) after: ProtectionIndex,
+    pub(crate) changes: &'a [(ResourceKey, Option<Arc<Resource>>)],
+    pub(crate) affected: Affected,
 }
 
-/// Returns a hostname, and then the wildcards that cover it, from the narrowest.
-pub(crate) fn covering(hostname: &str) -> Vec<String> {
-    let mut names = vec![hostname.to_owned()];
-    names.extend(
-        hostname
-            .match_indices('.')
-            .map(|(dot, _)| format!("*{}", &hostname[dot..])),
-    );
-    names.push("*".to_owned());
-    names.dedup();
-    names
+impl ResolvedWrite<'_> {
+    /// Returns an object that the write puts over a budget, or further over it. Only the namespaces of `changed` count.
+    pub fn over_budget(
+        &self,
+        changed: &[(ResourceKey, Option<Arc<Resource>>)],
+    ) -> Option<(ResourceKey, OverBudget)> {
+        self.before
+            .resolver
+            .over_budget(&self.after.resolver, changed)
+    }
+}
+
+fn host_key(port: &Arc<GatewayPort>, hostname: &str) -> HostKey {
+    (Arc::clone(port), hostname.chars().rev().collect())
 }
 
 /// Changes a value, and removes it if that leaves it empty.
@@ -113,16 +107,33 @@ impl ProtectionIndex {
     pub fn new(mode: &Mode) -> Self {
         Self {
             is_zone: *mode != Mode::Global,
-            ..Self::default()
+            resolver: AdmissionResolver::new(mode),
+            parents: OrdMap::new(),
+            listeners: OrdMap::new(),
+            mesh_http_matches: OrdMap::new(),
+            routes: OrdMap::new(),
+            hosts: OrdMap::new(),
+            policies: OrdMap::new(),
+            by_target: OrdMap::new(),
+            filter_users: OrdMap::new(),
+            retained: OrdMap::new(),
         }
     }
 
     /// Returns the kinds that it reads.
-    pub fn kinds() -> impl Iterator<Item = &'static str> {
-        let others = [NAMESPACE_KIND, RetainedMatches::DESCRIPTOR.name];
-        ROUTE_KINDS
-            .into_iter()
-            .chain(RESTRICTION_KINDS)
+    pub fn kinds() -> BTreeSet<&'static str> {
+        AdmissionResolver::kinds()
+            .chain(Self::routing_kinds())
+            .collect()
+    }
+
+    /// Returns the kinds whose changes can take a restriction from requests.
+    pub fn routing_kinds() -> impl Iterator<Item = &'static str> {
+        let others = ["KubernetesNamespace", RetainedMatches::DESCRIPTOR.name];
+        // A rule serves nothing while the policy that its filter names is missing.
+        let policies = EDGE_KINDS.into_iter().filter_map(policy_kind);
+        policies
+            .chain(ROUTE_KINDS)
             .chain(PARENT_KINDS)
             .chain(others)
     }
@@ -132,30 +143,44 @@ impl ProtectionIndex {
         self.apply(changes);
     }
 
-    pub(crate) fn apply(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) -> Affected {
+    /// Resolves a write of `changes`, in which `None` is a delete.
+    pub fn resolve<'a>(
+        &'a self,
+        changes: &'a [(ResourceKey, Option<Arc<Resource>>)],
+    ) -> ResolvedWrite<'a> {
+        let mut after = self.clone();
+        let affected = after.apply(changes);
+        ResolvedWrite {
+            before: self,
+            after,
+            changes,
+            affected,
+        }
+    }
+
+    fn apply(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) -> Affected {
+        let resolved = self.resolver.update(changes);
         let mut affected = Affected::default();
-        let mut routes = Vec::new();
-        let mut parents = Vec::new();
-        let mut namespaces = BTreeSet::new();
+        let mut owners: BTreeSet<_> = resolved.owners.into_iter().collect();
+        // Only Kuma's routes need their resource.
+        let mut routes = BTreeMap::new();
         let mut targets = BTreeSet::new();
         for (key, resource) in changes {
-            // Each zone answers for its own resources.
             let resource = resource
                 .clone()
-                .filter(|stored| self.is_zone || stored.label(label::ORIGIN) != Some(ORIGIN_ZONE));
+                .filter(|stored| self.resolver.is_responsible(stored));
             let kind = key.kind.as_str();
-            if ROUTE_KINDS.contains(&kind) {
-                routes.push((key.clone(), resource));
+            if KUMA_ROUTE_KINDS.contains(&kind) {
+                routes.insert(key.clone(), resource);
+            } else if kind == "MeshGateway" {
+                let new =
+                    resource.map(|stored| Parent::of_mesh_gateway(&stored, &self.meta(&stored)));
+                self.put_parent(key, new, &mut affected);
             } else if PARENT_KINDS.contains(&kind) {
-                parents.push((key.clone(), resource));
+                owners.insert(key.clone());
             } else if RESTRICTION_KINDS.contains(&kind) {
                 targets.extend(self.put_policy(key, resource.as_ref()));
                 affected.policies.insert(key.clone());
-            } else if kind == NAMESPACE_KIND {
-                let new =
-                    resource.and_then(|stored| api::KubernetesNamespace::decode(&stored.spec).ok());
-                set(&mut self.namespaces, key, new.map(Arc::new));
-                namespaces.insert(api::original_name(kind, &key.name));
             } else if kind == RetainedMatches::DESCRIPTOR.name {
                 let new = resource
                     .filter(|stored| !self.meta(stored).is_global)
@@ -163,12 +188,30 @@ impl ProtectionIndex {
                 set(&mut self.retained, key, new.map(Arc::new));
             }
         }
-        affected.parents = self.put_parents(parents, &namespaces);
-        for route in self.routes_of(&affected.parents, &namespaces) {
-            self.put_route(&route.resource.key, Some(&route.resource), &mut affected);
+        for key in &owners {
+            let new = self.resolver.listeners(key);
+            let new = new.as_ref().map(Parent::of_gateway_api);
+            self.put_parent(key, new, &mut affected);
+        }
+        // A match has its listener, so the routes follow the parents.
+        let changed = resolved.routes.into_iter().map(Arc::unwrap_or_clone);
+        for key in changed.chain(self.routes_of(&affected.parents)) {
+            let stored = self
+                .routes
+                .get(&key)
+                .map(|route| Arc::clone(&route.resource));
+            routes.entry(key).or_insert(stored);
         }
         for (key, resource) in routes {
-            self.put_route(&key, resource.as_ref(), &mut affected);
+            let kind = key.kind.as_str();
+            if KUMA_ROUTE_KINDS.contains(&kind) {
+                let new = resource.map(|stored| Route::of_kuma(&stored, self));
+                self.put_route(&key, new, &mut affected);
+            } else if ROUTE_KINDS.contains(&kind) {
+                let new = self.resolver.route(&key);
+                let new = new.map(|served| Route::of_gateway_api(&served, self));
+                self.put_route(&key, new, &mut affected);
+            }
         }
         affected.routes.extend(self.routes_on(&targets));
         affected.routes.extend(targets);
@@ -181,7 +224,10 @@ impl ProtectionIndex {
         key: &ResourceKey,
         resource: Option<&Arc<Resource>>,
     ) -> Vec<ResourceKey> {
-        let new = resource.map(|stored| Arc::new(Restriction::new(stored, self.meta(stored))));
+        let versions = resource.zip(self.resolver.policy(key));
+        let new = versions.map(|(stored, resolved)| {
+            Arc::new(Restriction::new(stored, self.meta(stored), resolved))
+        });
         let old = set(&mut self.policies, key, new.clone());
         if old
             .as_ref()
@@ -213,77 +259,34 @@ impl ProtectionIndex {
         changed
     }
 
-    /// Returns the parents whose listeners have changed.
-    fn put_parents(
-        &mut self,
-        mut parents: Vec<(ResourceKey, Option<Arc<Resource>>)>,
-        namespaces: &BTreeSet<&str>,
-    ) -> BTreeSet<ResourceKey> {
-        let attached = self.sets_of(parents.iter().map(|(key, _)| key));
-        for key in attached {
-            if let Some(parent) = self.parents.get(&key) {
-                parents.push((key, Some(Arc::clone(&parent.resource))));
-            }
+    fn put_parent(&mut self, key: &ResourceKey, new: Option<Parent>, affected: &mut Affected) {
+        let new = new.map(Arc::new);
+        let listeners = new.as_ref().map_or(&[][..], |new| &new.listeners);
+        let old = set(&mut self.parents, key, new.clone());
+        if old.as_ref().is_some_and(|old| old.listeners == listeners) {
+            return;
         }
-        if !namespaces.is_empty() {
-            let sets = self.parents.iter().filter(|(key, _)| {
-                let namespace = api::original_name("ListenerSet", &key.name)
-                    .rsplit('.')
-                    .next();
-                key.kind.as_str() == "ListenerSet"
-                    && namespace.is_some_and(|name| namespaces.contains(name))
-            });
-            parents.extend(sets.map(|(key, parent)| (key.clone(), Some(parent.resource.clone()))));
+        for listener in old.iter().flat_map(|old| &old.listeners) {
+            edit(
+                &mut self.listeners,
+                host_key(&listener.port, &listener.hostname),
+                |all| all.retain(|other| other.owner != *key),
+            );
         }
-        // This puts Gateways before their ListenerSets, and keeps the new version of each.
-        parents.sort_by(|left, right| left.0.cmp(&right.0));
-        parents.dedup_by(|next, kept| next.0 == kept.0);
-        let mut changed = BTreeSet::new();
-        for (key, resource) in parents {
-            let listeners = resource
-                .as_ref()
-                .and_then(|stored| self.read_listeners(stored))
-                .unwrap_or_default();
-            let new = resource.map(|resource| {
-                Arc::new(Parent {
-                    resource,
-                    listeners: listeners.clone(),
-                })
-            });
-            let old = set(&mut self.parents, &key, new.clone());
-            self.link_set(&key, old.as_deref(), new.as_deref());
-            if old.as_ref().is_some_and(|old| old.listeners == listeners) {
-                continue;
-            }
-            for listener in old.iter().flat_map(|old| &old.listeners) {
-                edit(
-                    &mut self.listeners,
-                    host_key(&listener.port, &listener.hostname),
-                    |all| all.retain(|other| other.owner != key),
-                );
-            }
-            for listener in listeners {
-                let all = self
-                    .listeners
-                    .entry(host_key(&listener.port, &listener.hostname))
-                    .or_default();
-                all.push(listener);
-                all.sort_by_key(|listener| (listener.precedence, listener.owner.clone()));
-            }
-            changed.insert(key);
+        for listener in listeners {
+            let all = self
+                .listeners
+                .entry(host_key(&listener.port, &listener.hostname))
+                .or_default();
+            all.push(Arc::clone(listener));
+            all.sort_by_key(|listener| (listener.precedence, listener.owner.clone()));
         }
-        changed
+        affected.parents.insert(key.clone());
     }
 
-    fn put_route(
-        &mut self,
-        key: &ResourceKey,
-        resource: Option<&Arc<Resource>>,
-        affected: &mut Affected,
-    ) {
-        let new = resource.map(|stored| Arc::new(Route::new(stored, self)));
+    fn put_route(&mut self, key: &ResourceKey, new: Option<Route>, affected: &mut Affected) {
+        let new = new.map(Arc::new);
         let old = set(&mut self.routes, key, new.clone());
-        self.link_route(key, old.as_deref(), new.as_deref());
         if old
             .as_ref()
             .zip(new.as_ref())
@@ -344,23 +347,6 @@ impl ProtectionIndex {
         self.is_zone
     }
 
-    /// Returns the parent that a reference finds. A global object never finds one of the zone.
-    pub(crate) fn parent(
-        &self,
-        reference: &api::ParentRef,
-        from: &SourceMeta,
-    ) -> Option<&Arc<Parent>> {
-        let (kind, name) = reference.target(&from.name.namespace)?;
-        let name = name.resource_name();
-        let get = |name: &str| self.parents.get(&ResourceKey::new(kind, "", name));
-        if !from.is_global
-            && let Some(parent) = get(&name)
-        {
-            return Some(parent);
-        }
-        get(&api::copy_name(&name))
-    }
-
     pub(crate) fn mesh_gateways<'a>(
         &'a self,
         mesh: &'a str,
@@ -372,36 +358,13 @@ impl ProtectionIndex {
             .map(|(_, parent)| parent)
     }
 
-    /// Returns whether a selection in `own_namespace` includes the namespace of `candidate`.
-    pub(crate) fn selects(
-        &self,
-        selection: Option<&api::NamespaceSelection>,
-        default: &str,
-        own_namespace: &str,
-        candidate: &SourceMeta,
-    ) -> bool {
-        let namespace = &*candidate.name.namespace;
-        api::acceptance::selects_namespace(selection, default, own_namespace, namespace, || {
-            let name = if candidate.is_global {
-                api::copy_name(namespace)
-            } else {
-                namespace.to_owned()
-            };
-            self.namespaces
-                .get(&ResourceKey::new(NAMESPACE_KIND, "", &name))
-                .map(Arc::as_ref)
-        })
-    }
-
     /// Returns the listener that gets the requests for a hostname.
     pub(crate) fn listener_for(
         &self,
         port: &Arc<GatewayPort>,
         hostname: &str,
     ) -> Option<&Arc<Listener>> {
-        covering(hostname)
-            .iter()
-            .find_map(|name| self.listeners.get(&host_key(port, name))?.first())
+        covering(hostname).find_map(|name| self.listeners.get(&host_key(port, &name))?.first())
     }
 
     /// Returns whether a match is in the virtual host that serves `hostname`, which it must cover.
@@ -423,9 +386,7 @@ impl ProtectionIndex {
         if *listener == entry.listener && entry.requests.hostname == listener.hostname {
             // A hostname in a route of the listener `*` gets a virtual host of its own.
             let shares_hosts = listener.hostname == "*" || port.protocol == "HTTP";
-            let mut narrower = covering(hostname)
-                .into_iter()
-                .take_while(|name| *name != listener.hostname);
+            let mut narrower = covering(hostname).take_while(|name| *name != listener.hostname);
             return !(shares_hosts
                 && narrower.any(|name| self.hosts.contains_key(&host_key(port, &name))));
         }
@@ -440,10 +401,8 @@ impl ProtectionIndex {
     /// their hostname covers it.
     pub(crate) fn near(&self, requests: &Requests, has_narrower_hosts: bool) -> Vec<&RouteMatch> {
         let port = Arc::new(requests.port.clone());
-        let wider = covering(&requests.hostname);
-        let mut hosts: Vec<_> = wider
-            .iter()
-            .filter_map(|name| self.hosts.get(&host_key(&port, name)))
+        let mut hosts: Vec<_> = covering(&requests.hostname)
+            .filter_map(|name| self.hosts.get(&host_key(&port, &name)))
             .collect();
         if has_narrower_hosts && let Some(suffix) = requests.hostname.strip_prefix('*') {
             let first = host_key(&port, suffix);

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use torii_gateway_api::{ListenerProtocol, OwnedListeners};
 use torii_resource::edge::{GatewayPort, TargetReference};
-use torii_resource::gateway_api::{self as api, SourceMeta};
+use torii_resource::gateway_api::SourceMeta;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::Tags;
-use torii_resource::{JsonKind as _, Resource, ResourceKey, hostname};
-
-use crate::index::ProtectionIndex;
+use torii_resource::{Resource, ResourceKey, hostname};
 
 pub(crate) const PARENT_KINDS: [&str; 3] = ["Gateway", "ListenerSet", "MeshGateway"];
 
@@ -29,9 +28,7 @@ pub(crate) struct Listener {
 #[derive(Debug, PartialEq)]
 pub(crate) enum Selection {
     GatewayApi {
-        name: String,
-        namespace: Arc<str>,
-        allowed: api::AllowedRoutes,
+        name: Arc<str>,
     },
     Kuma {
         /// The display name of the MeshGateway.
@@ -47,10 +44,10 @@ impl Listener {
     /// Returns whether a reference to the owner includes this listener.
     pub(crate) fn is_selected_by(&self, target: &TargetReference) -> bool {
         match &self.selection {
-            Selection::GatewayApi { name, .. } => target
+            Selection::GatewayApi { name } => target
                 .section_name
-                .as_ref()
-                .is_none_or(|section| section == name),
+                .as_deref()
+                .is_none_or(|section| *section == **name),
             Selection::Kuma { tags, .. } => target
                 .tags
                 .iter()
@@ -63,54 +60,68 @@ impl Listener {
     }
 }
 
-impl ProtectionIndex {
-    /// Returns `None` if the resource is invalid, or is a ListenerSet that no Gateway allows.
-    pub(crate) fn read_listeners(&self, resource: &Resource) -> Option<Vec<Arc<Listener>>> {
-        let meta = self.meta(resource);
-        let (specs, gateway, precedence) = match resource.key.kind.as_str() {
-            "MeshGateway" => return of_mesh_gateway(resource, &meta),
-            "Gateway" => (
-                api::Gateway::decode(&resource.spec).ok()?.listeners,
-                &resource.key,
-                i64::MIN,
-            ),
-            _ => {
-                let set = api::ListenerSet::decode(&resource.spec).ok()?;
-                let gateway = &self.parent(&set.parent_ref, &meta)?.resource;
-                let allowed = api::Gateway::decode(&gateway.spec)
-                    .ok()?
-                    .allowed_listeners?;
-                let namespace = self.meta(gateway).name.namespace;
-                if !self.selects(allowed.namespaces.as_ref(), "None", &namespace, &meta) {
-                    return None;
-                }
-                (set.listeners, &gateway.key, meta.created)
-            }
+/// A Gateway, ListenerSet or MeshGateway.
+#[derive(Debug)]
+pub(crate) struct Parent {
+    pub(crate) is_global: bool,
+    /// Empty if it is invalid, or is a ListenerSet that no Gateway allows.
+    pub(crate) listeners: Vec<Arc<Listener>>,
+}
+
+impl Parent {
+    pub(crate) fn of_gateway_api(resolved: &OwnedListeners<'_>) -> Self {
+        let mut parent = Self {
+            is_global: resolved.owner.is_global,
+            listeners: Vec::new(),
         };
-        let listeners = specs.into_iter().filter_map(|spec| {
-            Some(Arc::new(Listener {
+        let Some(gateway) = resolved.gateway else {
+            return parent;
+        };
+        for (listener, is_accepted) in &resolved.listeners {
+            let protocol = match listener.protocol {
+                ListenerProtocol::Http => "HTTP",
+                ListenerProtocol::Https => "HTTPS",
+                ListenerProtocol::TlsPassthrough
+                | ListenerProtocol::TlsTerminate
+                | ListenerProtocol::TlsClosed => "TLS",
+                ListenerProtocol::Tcp => "TCP",
+                ListenerProtocol::Udp => "UDP",
+            };
+            parent.listeners.push(Arc::new(Listener {
                 port: Arc::new(GatewayPort {
                     gateway: gateway.clone(),
-                    number: spec.port,
-                    protocol: spec.protocol,
+                    number: listener.port,
+                    protocol: protocol.to_owned(),
                 }),
-                hostname: hostname::normalize(&spec.hostname.unwrap_or_default())?,
-                owner: resource.key.clone(),
+                hostname: listener.hostname.to_string(),
+                owner: resolved.owner.key.clone(),
                 gateway: gateway.clone(),
-                is_global: meta.is_global,
-                precedence,
+                is_global: parent.is_global,
+                precedence: i64::from(!is_accepted),
                 selection: Selection::GatewayApi {
-                    name: spec.name,
-                    namespace: meta.name.namespace.clone(),
-                    allowed: spec.allowed_routes.unwrap_or_default(),
+                    name: Arc::clone(&listener.name),
                 },
-            }))
-        });
-        Some(listeners.collect())
+            }));
+        }
+        parent
+    }
+
+    pub(crate) fn of_mesh_gateway(resource: &Resource, meta: &SourceMeta) -> Self {
+        Self {
+            is_global: meta.is_global,
+            listeners: kuma_listeners(resource, meta).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the listener of a Gateway or ListenerSet that has this name.
+    pub(crate) fn listener(&self, wanted: &str) -> Option<&Arc<Listener>> {
+        self.listeners.iter().find(
+            |listener| matches!(&listener.selection, Selection::GatewayApi { name } if **name == *wanted),
+        )
     }
 }
 
-fn of_mesh_gateway(resource: &Resource, meta: &SourceMeta) -> Option<Vec<Arc<Listener>>> {
+fn kuma_listeners(resource: &Resource, meta: &SourceMeta) -> Option<Vec<Arc<Listener>>> {
     let spec = resource.decode::<MeshGateway>().ok()?;
     let selectors: Vec<_> = spec
         .selectors

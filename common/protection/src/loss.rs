@@ -31,7 +31,7 @@ pub enum LossCause {
 pub struct Loss {
     /// Why they do.
     pub cause: LossCause,
-    /// The policy that they lose.
+    /// The policy that they lose, or the route with the `ExternalAuth` filter.
     pub policy: ResourceKey,
     /// Their hostname, port and path.
     pub requests: String,
@@ -145,6 +145,10 @@ impl Search<'_> {
             return Ok(());
         }
         for policy in policies {
+            if policy.is_filter() {
+                self.find_moved(old, policy, found);
+                continue;
+            }
             let awaits_target = !self.still_names(old, policy);
             if !awaits_target || self.has_new_missing_target(policy) {
                 if self.has_dropped_filter(old, policy) {
@@ -301,7 +305,9 @@ impl Search<'_> {
             if self.is_other_service(old, new)? || self.is_kept_by_zone(old, policy, new)? {
                 continue;
             }
-            let cause = if is_same || !self.still_names(old, policy) {
+            let cause = if policy.is_filter() {
+                LossCause::Takeover
+            } else if is_same || !self.still_names(old, policy) {
                 LossCause::PolicyChange
             } else if self.lost_listener(old, policy).is_some()
                 || self.has_dropped_filter(old, policy)
@@ -415,7 +421,10 @@ impl Search<'_> {
             // Otherwise a team could close the older route of another.
             let is_own = (&other.rule.namespace, other.rule.is_global)
                 == (&new.rule.namespace, new.rule.is_global);
-            if is_own && compare_specificity(&other.requests, requests).is_eq() {
+            if is_own
+                && !policy.is_filter()
+                && compare_specificity(&other.requests, requests).is_eq()
+            {
                 found.lost.push(LostMatch {
                     policy: policy.key().clone(),
                     requests: requests.clone(),

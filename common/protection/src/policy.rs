@@ -4,42 +4,69 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
-use torii_resource::edge::{
-    self, EdgeTarget, Exemptions, FieldRole, LimitMode, PolicyFields, PolicySpec,
-};
+use torii_gateway_api::edge::ResolvedPolicy;
+use torii_resource::edge::{self, EdgeTarget, FieldRole, LimitMode, PolicyFields, PolicySpec};
 use torii_resource::gateway_api::{self as api, SourceMeta, label};
-use torii_resource::{Resource, ResourceKey};
+use torii_resource::{JsonKind as _, Resource, ResourceKey};
 
 use crate::route::Rule;
 
 /// The kinds of policies whose loss is noticed.
 pub const RESTRICTION_KINDS: [&str; 5] = [
-    AUTHENTICATION,
+    "AuthenticationPolicy",
     "AuthorizationPolicy",
     "BodyLimitPolicy",
     "ClientTrafficPolicy",
     "RateLimitPolicy",
 ];
-pub(crate) const AUTHENTICATION: &str = "AuthenticationPolicy";
+const AUTHORIZATION: &str = "authorization";
 const CREDENTIALS: &str = "authentication";
 const CREDENTIALS_OR_ADDRESS: &str = "authentication outside some addresses";
 
+/// Returns whether a resource is a policy whose loss is noticed, or a route with an `ExternalAuth` filter.
+pub fn is_restricting(resource: &Resource) -> bool {
+    let has_check =
+        |filters: &[api::Filter]| filters.iter().any(|filter| filter.external_auth.is_some());
+    match resource.key.kind.as_str() {
+        "HTTPRoute" => api::HTTPRoute::decode(&resource.spec).is_ok_and(|route| {
+            route
+                .rules
+                .iter()
+                .flatten()
+                .any(|rule| has_check(&rule.filters))
+        }),
+        "GRPCRoute" => api::GRPCRoute::decode(&resource.spec)
+            .is_ok_and(|route| route.rules.iter().any(|rule| has_check(&rule.filters))),
+        kind => RESTRICTION_KINDS.contains(&kind),
+    }
+}
+
+/// A policy, or an `ExternalAuth` filter. A filter has the resource and the key of its route.
 #[derive(Debug)]
 pub(crate) struct Restriction {
+    pub(crate) resolved: Arc<ResolvedPolicy>,
     pub(crate) resource: Arc<Resource>,
     pub(crate) meta: SourceMeta,
     /// Each with the key that it has in this store.
     pub(crate) targets: Vec<EdgeTarget>,
-    pub(crate) exemptions: Exemptions,
-    pub(crate) is_overridable: bool,
     /// What it checks, in words. Empty if it refuses no request.
     pub(crate) checks: BTreeSet<&'static str>,
     /// The spec, without the fields that say where it applies.
     settings: Value,
 }
 
+impl PartialEq for Restriction {
+    fn eq(&self, other: &Self) -> bool {
+        self.resolved == other.resolved
+    }
+}
+
 impl Restriction {
-    pub(crate) fn new(resource: &Arc<Resource>, meta: SourceMeta) -> Self {
+    pub(crate) fn new(
+        resource: &Arc<Resource>,
+        meta: SourceMeta,
+        resolved: &Arc<ResolvedPolicy>,
+    ) -> Self {
         let spec = PolicySpec::parse(resource.key.kind.as_str(), &resource.spec).ok();
         let mut settings: Value = serde_json::from_slice(&resource.spec).unwrap_or_default();
         if let Some(fields) = settings.as_object_mut() {
@@ -52,18 +79,35 @@ impl Restriction {
         {
             target.key.name = api::copy_name(&target.key.name);
         }
-        let exemptions = spec
-            .as_ref()
-            .map(|spec| Exemptions::of(spec, &meta.name.namespace));
         Self {
+            resolved: Arc::clone(resolved),
             resource: Arc::clone(resource),
             targets,
-            exemptions: exemptions.unwrap_or_default(),
-            is_overridable: matches!(&spec, Some(PolicySpec::Authentication(policy)) if policy.overridable),
-            checks: checks(spec.as_ref(), &PolicyFields::of(resource)),
+            checks: checks(spec.as_ref(), &resolved.fields),
             settings,
             meta,
         }
+    }
+
+    pub(crate) fn of_filter(
+        route: &Arc<Resource>,
+        meta: SourceMeta,
+        resolved: &Arc<ResolvedPolicy>,
+    ) -> Self {
+        let digest = resolved.check.as_ref().map(|check| check.digest);
+        Self {
+            resolved: Arc::clone(resolved),
+            resource: Arc::clone(route),
+            targets: Vec::new(),
+            checks: BTreeSet::from([AUTHORIZATION]),
+            settings: serde_json::json!(digest),
+            meta,
+        }
+    }
+
+    /// Returns whether it is a part of its route. Nothing then remains that could keep lost requests closed.
+    pub(crate) fn is_filter(&self) -> bool {
+        self.resolved.source.resource.kind != self.resolved.kind
     }
 
     pub(crate) fn key(&self) -> &ResourceKey {
@@ -86,7 +130,7 @@ impl Restriction {
     }
 
     pub(crate) fn exempts(&self, rule: &Rule) -> bool {
-        self.exemptions.contains(
+        self.resolved.exemptions.contains(
             rule.route.kind.as_str(),
             &rule.route.name,
             rule.name.as_deref(),
@@ -105,8 +149,8 @@ impl Restriction {
     /// Returns whether both versions apply the same checks in the same places.
     pub(crate) fn has_same_reach(&self, other: &Self) -> bool {
         self.targets == other.targets
-            && self.exemptions == other.exemptions
-            && self.is_overridable == other.is_overridable
+            && self.resolved.exemptions == other.resolved.exemptions
+            && self.resolved.is_overridable == other.resolved.is_overridable
             && self.checks == other.checks
     }
 }
@@ -130,7 +174,7 @@ fn checks(spec: Option<&PolicySpec>, fields: &PolicyFields) -> BTreeSet<&'static
             },
             (
                 policy.allow.is_some() || policy.external.is_some(),
-                "authorization",
+                AUTHORIZATION,
             ),
         ],
         Some(PolicySpec::BodyLimit(_)) => vec![(true, "a body limit")],

@@ -8,7 +8,7 @@ use torii_resource::gateway_api::original_name;
 use torii_resource::hostname::covers;
 use torii_resource::{JsonKind as _, Resource, ResourceKey};
 
-use crate::index::{Affected, ProtectionIndex};
+use crate::index::{Affected, ProtectionIndex, ResolvedWrite};
 use crate::loss::{
     Comparison, Loss, LossCause, LostMatch, has_policy, literal_wildcards, matches_of,
 };
@@ -53,14 +53,14 @@ pub struct Decision {
     pub retained: Vec<(ResourceKey, Option<RetainedMatches>)>,
 }
 
-/// Decides on a write of `changes`, in which `None` is a delete, to the store that `before` has indexed.
-pub fn decide(
-    before: &ProtectionIndex,
-    changes: &[(ResourceKey, Option<Arc<Resource>>)],
-    context: WriteContext<'_>,
-) -> Decision {
-    let mut after = before.clone();
-    let affected = after.apply(changes);
+/// Decides which restrictions a write takes from requests.
+pub fn decide(write: &ResolvedWrite<'_>, context: WriteContext<'_>) -> Decision {
+    let ResolvedWrite {
+        before,
+        after,
+        changes,
+        affected,
+    } = write;
     let old: Vec<_> = affected
         .routes
         .iter()
@@ -69,9 +69,9 @@ pub fn decide(
     let new: Vec<_> = affected
         .routes
         .iter()
-        .flat_map(|key| matches_of(&after, key))
+        .flat_map(|key| matches_of(after, key))
         .collect();
-    let search = Search::new(before, &after, old.len() + new.len());
+    let search = Search::new(before, after, old.len() + new.len());
     let mut found = Comparison::default();
     let mut decision = Decision::default();
     for entry in &old {
@@ -86,8 +86,7 @@ pub fn decide(
             .is_err();
     }
     decision.losses = found.losses;
-    decision.literal_wildcards =
-        &literal_wildcards(&after, &new) - &literal_wildcards(before, &old);
+    decision.literal_wildcards = &literal_wildcards(after, &new) - &literal_wildcards(before, &old);
 
     let mut lost: BTreeMap<ResourceKey, Vec<LostMatch>> = BTreeMap::new();
     for entry in found.lost {
@@ -98,11 +97,11 @@ pub fn decide(
         .chain(&new)
         .map(|entry| &*entry.requests.hostname)
         .collect();
-    for policy in retaining_policies(&after, &affected, &hostnames) {
+    for policy in retaining_policies(after, affected, &hostnames) {
         lost.entry(policy).or_default();
     }
     for (policy, lost) in lost {
-        let key = retained_key(&policy, &after);
+        let key = retained_key(&policy, after);
         let stored = after
             .retained
             .get(&key)
@@ -141,7 +140,7 @@ pub fn decide(
         loss
     }));
     // A new gateway may replace a deleted one, whose policies are not part of the write.
-    let mut checked = affected.policies;
+    let mut checked = affected.policies.clone();
     let keys = || changes.iter().map(|(key, _)| key);
     if keys().any(|key| after.parents.contains_key(key) && !before.parents.contains_key(key)) {
         for key in keys()
@@ -319,7 +318,7 @@ impl<'a> Search<'a> {
         let is_confirmed =
             (context.is_confirmed)(&policy.resource) || self.has_new_confirmation(policy.key());
         let is_edited = self.before.policies.get(policy.key()).is_some_and(|old| {
-            old.targets != policy.targets || old.exemptions != policy.exemptions
+            old.targets != policy.targets || old.resolved.exemptions != policy.resolved.exemptions
         });
         let is_released =
             is_written && is_confirmed || is_edited && !lacks_target || policy.checks.is_empty();

@@ -1,7 +1,7 @@
 //! The matches of all route APIs, in one form.
 
 mod backends;
-pub(crate) mod gateway_api;
+mod gateway_api;
 mod kuma;
 
 use std::cmp::{Ordering, Reverse};
@@ -18,6 +18,7 @@ use torii_resource::{Resource, ResourceKey, Stamp};
 
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
+use crate::policy::Restriction;
 use backends::Backends;
 
 /// The kinds of routes that a restriction can target.
@@ -30,6 +31,8 @@ pub const ROUTE_KINDS: [&str; 6] = [
     "TLSRoute",
 ];
 
+pub(crate) const KUMA_ROUTE_KINDS: [&str; 2] = ["MeshGatewayRoute", "MeshHTTPRoute"];
+
 /// The conditions that everything meets.
 pub(crate) const ANY: HttpMatch = HttpMatch {
     path: PathMatch::Prefix(String::new()),
@@ -41,8 +44,6 @@ pub(crate) const ANY: HttpMatch = HttpMatch {
 #[derive(Debug)]
 pub(crate) struct Route {
     pub(crate) resource: Arc<Resource>,
-    /// The parents that it names, by the keys that they were written with. Empty for Kuma's kinds.
-    pub(crate) parents: Vec<ResourceKey>,
     pub(crate) rules: Vec<Arc<Rule>>,
     pub(crate) matches: Vec<Arc<RouteMatch>>,
 }
@@ -55,7 +56,9 @@ pub(crate) struct Rule {
     pub(crate) name: Option<String>,
     /// The policies that its filters name.
     pub(crate) filters: Vec<ResourceKey>,
-    /// A redirect, or a rule without backends, gives access to nothing.
+    /// Its `ExternalAuth` filters.
+    pub(crate) external_auth: Vec<Restriction>,
+    /// A redirect, an invalid rule or one without backends gives access to nothing.
     pub(crate) answers_itself: bool,
     /// Not known for Kuma's kinds.
     pub(crate) backends: Backends,
@@ -152,19 +155,22 @@ struct Attachment<'a> {
 }
 
 impl Route {
-    /// Reads and attaches a route. One that cannot be decoded has no rules.
-    pub(crate) fn new(resource: &Arc<Resource>, index: &ProtectionIndex) -> Self {
-        let mut route = Self {
+    fn new(resource: &Arc<Resource>) -> Self {
+        Self {
             resource: Arc::clone(resource),
-            parents: Vec::new(),
             rules: Vec::new(),
             matches: Vec::new(),
-        };
+        }
+    }
+
+    /// Reads and attaches one of Kuma's routes. One that cannot be decoded has no rules.
+    pub(crate) fn of_kuma(resource: &Arc<Resource>, index: &ProtectionIndex) -> Self {
+        let mut route = Self::new(resource);
         let meta = index.meta(resource);
-        match resource.key.kind.as_str() {
-            "MeshGatewayRoute" => route.read_mesh_gateway_route(&meta, index),
-            "MeshHTTPRoute" => route.read_mesh_http_route(&meta, index),
-            _ => route.read_gateway_api(&meta, index),
+        if resource.key.kind.as_str() == "MeshGatewayRoute" {
+            route.read_mesh_gateway_route(&meta, index);
+        } else {
+            route.read_mesh_http_route(&meta, index);
         }
         route
     }
@@ -227,6 +233,7 @@ impl Rule {
             is_global: meta.is_global,
             name: None,
             filters: Vec::new(),
+            external_auth: Vec::new(),
             answers_itself: false,
             backends: Backends::default(),
             tie_break,

@@ -66,11 +66,14 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the restrictions of a match, with those of the rules that it is merged with.
-    pub(crate) fn restrictions(
+    pub(crate) fn restrictions<'b>(
         &self,
         index: &'a ProtectionIndex,
-        entry: &RouteMatch,
-    ) -> Result<Vec<&'a Restriction>, TooComplex> {
+        entry: &'b RouteMatch,
+    ) -> Result<Vec<&'b Restriction>, TooComplex>
+    where
+        'a: 'b,
+    {
         let mut all = index.restrictions(entry);
         if !entry.rule.merged_by.is_empty() {
             for other in self.overlapping(index, &entry.requests, false)? {

@@ -1,12 +1,36 @@
 //! Finds the restrictions of a listener or match, and the targets that a restriction lacks.
 
+use std::sync::Arc;
+
+use torii_gateway_api::edge::{AttachedPolicy, MergedPolicies, PolicyLevel};
 use torii_resource::ResourceKey;
 use torii_resource::edge::EdgeTarget;
 
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
-use crate::policy::{AUTHENTICATION, Restriction};
+use crate::policy::Restriction;
 use crate::route::RouteMatch;
+
+/// Returns the policies that others do not replace.
+fn in_effect(mut all: Vec<(PolicyLevel, &Restriction)>) -> Vec<&Restriction> {
+    if all.len() > 1 {
+        let mut attached = Vec::with_capacity(all.len());
+        for (level, policy) in &all {
+            attached.push(AttachedPolicy {
+                policy: Arc::clone(&policy.resolved),
+                level: *level,
+                backend: None,
+            });
+        }
+        let selected = MergedPolicies::new(&attached).selected;
+        all.retain(|(_, policy)| {
+            selected
+                .iter()
+                .any(|other| Arc::ptr_eq(&other.policy, &policy.resolved))
+        });
+    }
+    all.into_iter().map(|(_, policy)| policy).collect()
+}
 
 impl ProtectionIndex {
     /// Returns the policies that name an object which was written in the same place, each with the entry.
@@ -35,65 +59,45 @@ impl ProtectionIndex {
         found
     }
 
-    /// Returns the policies of a listener, each with its level: its owner, and how specific it is there.
-    pub(crate) fn of_listener(&self, listener: &Listener) -> Vec<((u8, u8), &Restriction)> {
+    /// Returns the policies of a listener, each with its level.
+    pub(crate) fn of_listener(&self, listener: &Listener) -> Vec<(PolicyLevel, &Restriction)> {
         let mut found = Vec::new();
+        let mut levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
         if listener.owner != listener.gateway {
+            levels = [PolicyLevel::ListenerSet, PolicyLevel::SetListener];
             let gateway = self.parents.get(&listener.gateway);
-            let is_global = gateway.map_or(listener.is_global, |parent| {
-                self.meta(&parent.resource).is_global
-            });
+            let is_global = gateway.map_or(listener.is_global, |parent| parent.is_global);
             for (policy, target) in self.targeting(&listener.gateway, is_global) {
-                if target.reference.section_name.is_none() {
-                    found.push(((0, 0), policy));
+                if target.is_whole() {
+                    found.push((PolicyLevel::Gateway, policy));
                 }
             }
         }
-        for (policy, EdgeTarget { reference, .. }) in
-            self.targeting(&listener.owner, listener.is_global)
-        {
-            if listener.is_selected_by(reference) {
-                let is_section = reference.section_name.is_some() || !reference.tags.is_empty();
-                found.push(((1, u8::from(is_section)), policy));
+        for (policy, target) in self.targeting(&listener.owner, listener.is_global) {
+            if listener.is_selected_by(&target.reference) {
+                found.push((levels[usize::from(!target.is_whole())], policy));
             }
         }
         found
     }
 
     /// Returns the restrictions of a match, which may be from another version of the index.
-    pub(crate) fn restrictions(&self, entry: &RouteMatch) -> Vec<&Restriction> {
+    pub(crate) fn restrictions<'a>(&'a self, entry: &'a RouteMatch) -> Vec<&'a Restriction> {
         let rule = &entry.rule;
         let mut all = self.of_listener(&entry.listener);
         all.retain(|(_, policy)| !policy.exempts(rule));
         for (policy, target) in self.targeting(&rule.route, rule.is_global) {
             match &target.reference.section_name {
-                None => all.push(((2, 0), policy)),
-                name if *name == rule.name => all.push(((2, 1), policy)),
+                None => all.push((PolicyLevel::Route, policy)),
+                name if *name == rule.name => all.push((PolicyLevel::Rule, policy)),
                 Some(_) => {}
             }
         }
-        all.extend(
-            rule.filters
-                .iter()
-                .filter_map(|key| Some(((2, 2), &**self.policies.get(key)?))),
-        );
-        all.sort_by_cached_key(|((owner, level), policy)| {
-            let rank = std::cmp::Reverse((*level, !policy.checks.is_empty()));
-            (*owner, rank, policy.meta.precedence())
-        });
-        // One AuthenticationPolicy applies, as in common/gateway-api/src/edge/merge.rs.
-        let mut selected = Vec::new();
-        let mut authentication: Option<(u8, &Restriction)> = None;
-        for ((owner, _), policy) in all {
-            if policy.key().kind.as_str() != AUTHENTICATION {
-                selected.push(policy);
-            } else if authentication
-                .is_none_or(|(other, broader)| other < owner && broader.is_overridable)
-            {
-                authentication = Some((owner, policy));
-            }
+        let named = rule.filters.iter().filter_map(|key| self.policies.get(key));
+        for policy in named.map(Arc::as_ref).chain(&rule.external_auth) {
+            all.push((PolicyLevel::Filter, policy));
         }
-        selected.extend(authentication.map(|(_, policy)| policy));
+        let mut selected = in_effect(all);
         selected.retain(|policy| {
             let is_for_streams = matches!(
                 policy.key().kind.as_str(),

@@ -60,7 +60,7 @@ pub use responses::{
     ResponseBody, SameSite, SessionPersistencePolicy,
 };
 pub use retained::{
-    GatewayPort, MatchKind, OnUnprotected, Requests, RetainedMatch, RetainedMatches,
+    BackendName, GatewayPort, MatchKind, OnUnprotected, Requests, RetainedMatch, RetainedMatches,
 };
 pub use target::{
     EdgeTarget, ExemptRoute, Exemptions, ROUTES_WITH_FILTERS, TargetReference, filter_references,

@@ -1,205 +1,30 @@
-//! Refuses a write that weakens a restriction as a side effect, or closes the requests (decision 050).
+//! The one admission of gateways, routes and policies. It resolves a write, and refuses one that exceeds a
+//! budget or weakens a restriction as a side effect, or it closes the requests (decision 050).
+
+mod state;
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::MutexGuard;
 use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessVerb, Principal, Target};
 use torii_protection::overlap::wildcard_advice;
-use torii_protection::{
-    Decision, LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, WriteContext, decide,
-};
-use torii_resource::edge::{OnUnprotected, RetainedMatches};
+use torii_protection::{LossCause, ROUTE_KINDS, ResolvedWrite, WriteContext, decide};
+use torii_resource::edge::OnUnprotected;
 use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
-use torii_resource::labels::{Labels, ORIGIN_GLOBAL, ORIGIN_ZONE};
-use torii_resource::meta::label;
-use torii_resource::{Mode, Resource, ResourceKey, Stamp};
-use torii_runtime::clock;
+use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Op, Proposal, View};
 
 use crate::api::Api;
 use crate::resources::batch::truncate_list;
-use crate::resources::system_change;
 use crate::server::problem::{Parameter, Problem};
+pub use state::Protection;
+use state::Versions;
+pub(super) use state::missed_changes;
 
 /// How many findings a refusal lists. A plan has more.
 const MAX_REFUSED: usize = 10;
 const HIDDEN_LOSS: &str = "removes a restriction that you may not read from some requests";
-
-/// The index of one store, which follows the views that writes are planned on. It exists only while
-/// there are restrictions.
-#[derive(Debug)]
-pub struct Protection {
-    mode: Mode,
-    indexed: Mutex<Option<(View, ProtectionIndex)>>,
-    queue: tokio::sync::Mutex<()>,
-}
-
-impl Protection {
-    /// Creates that of a control plane.
-    pub fn new(mode: Mode) -> Self {
-        Self {
-            mode,
-            indexed: Mutex::default(),
-            queue: tokio::sync::Mutex::default(),
-        }
-    }
-
-    /// Waits for this node's earlier writes of routes, gateways and restrictions, because two that are each
-    /// safe can together open requests. Plan and commit the write before dropping the result. Returns `None`
-    /// at once if no restriction can depend on a write of `kinds`.
-    pub async fn wait_for_turn(
-        &self,
-        view: &View,
-        kinds: &BTreeSet<&str>,
-    ) -> Option<MutexGuard<'_, ()>> {
-        if !has_restrictions(view, |kind| kinds.contains(kind))
-            || !ProtectionIndex::kinds().any(|kind| kinds.contains(kind))
-        {
-            return None;
-        }
-        Some(self.queue.lock().await)
-    }
-
-    /// Returns what to store with `changes` that cannot be refused, so that they open no request.
-    pub fn close(&self, view: &View, changes: &[Change]) -> Vec<Change> {
-        let decision = self.decide(view, changes, &|_| false);
-        self.changes(view, decision.retained)
-    }
-
-    fn decide(
-        &self,
-        view: &View,
-        changes: &[Change],
-        is_confirmed: &dyn Fn(&Resource) -> bool,
-    ) -> Decision {
-        let is_written = |kind: &str| {
-            changes
-                .iter()
-                .any(|change| change.key.kind.as_str() == kind)
-        };
-        if !has_restrictions(view, is_written) {
-            *self.indexed.lock().unwrap_or_else(PoisonError::into_inner) = None;
-            return Decision::default();
-        }
-        let stamp = Stamp {
-            revision: view.revision().next(),
-            time: clock::now(),
-        };
-        let relevant = changes
-            .iter()
-            .filter(|change| ProtectionIndex::kinds().any(|kind| kind == change.key.kind.as_str()));
-        let written: Vec<_> = relevant
-            .map(|change| (change.key.clone(), written(view, change, stamp)))
-            .collect();
-        if written.is_empty() {
-            return Decision::default();
-        }
-        decide(
-            &self.index(view),
-            &written,
-            WriteContext {
-                now: stamp.time.as_second(),
-                is_confirmed,
-            },
-        )
-    }
-
-    fn index(&self, view: &View) -> ProtectionIndex {
-        let mut indexed = self.indexed.lock().unwrap_or_else(PoisonError::into_inner);
-        let empty = ProtectionIndex::new(&self.mode);
-        let (mut index, changes) =
-            missed_changes(indexed.take(), empty, ProtectionIndex::kinds(), view);
-        index.update(&changes);
-        *indexed = Some((view.clone(), index.clone()));
-        index
-    }
-
-    fn changes(
-        &self,
-        view: &View,
-        retained: Vec<(ResourceKey, Option<RetainedMatches>)>,
-    ) -> Vec<Change> {
-        let origin = if self.mode == Mode::Global {
-            ORIGIN_GLOBAL
-        } else {
-            ORIGIN_ZONE
-        };
-        let changes = retained.into_iter().filter_map(|(key, spec)| {
-            let stored = view.get(&key).map(Arc::as_ref);
-            let Some(spec) = spec else {
-                return stored.map(system_change::remove);
-            };
-            let (name, namespace) = key.name.rsplit_once('.')?;
-            let resource = Resource {
-                labels: Labels::from_iter([
-                    (label::ORIGIN, origin),
-                    (label::NAMESPACE, namespace),
-                    (label::DISPLAY_NAME, name),
-                ]),
-                spec: serde_json::to_vec(&spec).ok()?.into(),
-                created: Stamp::default(),
-                modified: Stamp::default(),
-                key,
-            };
-            system_change::copy(resource, stored)
-        });
-        changes.collect()
-    }
-}
-
-/// Returns whether the store has a restriction, or a write has one.
-fn has_restrictions(view: &View, is_written: impl Fn(&str) -> bool) -> bool {
-    let mut kinds = RESTRICTION_KINDS.into_iter();
-    kinds.any(|kind| view.list(kind).next().is_some() || is_written(kind))
-}
-
-/// Resources by their keys. `None` stands for a deleted one.
-type Versions = Vec<(ResourceKey, Option<Arc<Resource>>)>;
-
-/// Returns an index, and the changes that bring it to `view`: the `known` one if the history reaches its
-/// view, and otherwise the `empty` one with all resources of its `kinds`.
-pub(super) fn missed_changes<I>(
-    known: Option<(View, I)>,
-    empty: I,
-    kinds: impl Iterator<Item = &'static str>,
-    view: &View,
-) -> (I, Versions) {
-    let version = |key: &ResourceKey| (key.clone(), view.get(key).cloned());
-    if let Some((other, index)) = known {
-        // A concurrent write may have an older view.
-        let changed = view
-            .changed_since(&other)
-            .or_else(|| other.changed_since(view));
-        if let Some(keys) = changed {
-            return (index, keys.into_iter().map(version).collect());
-        }
-    }
-    let all = kinds.flat_map(|kind| view.list(kind));
-    (empty, all.map(|resource| version(&resource.key)).collect())
-}
-
-/// Returns a resource as a change with this `stamp` stores it.
-pub(super) fn written(view: &View, change: &Change, stamp: Stamp) -> Option<Arc<Resource>> {
-    let Op::Put {
-        labels,
-        spec,
-        created,
-    } = &change.op
-    else {
-        return None;
-    };
-    let stored = view.get(&change.key).map(|resource| resource.created);
-    Some(Arc::new(Resource {
-        key: change.key.clone(),
-        labels: labels.clone(),
-        spec: spec.clone(),
-        created: created.or(stored).unwrap_or(stamp),
-        modified: stamp,
-    }))
-}
 
 /// How a change takes effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -210,21 +35,21 @@ pub(crate) enum Delivery {
 }
 
 /// Adds the closed requests to a proposal. Returns what it removes, and names only what the caller may read.
+///
+/// # Errors
+/// Returns 409 if the write exceeds a budget.
 pub(crate) fn review(
     api: &Api,
     principal: &Principal,
     view: &View,
     proposal: &mut Proposal,
     delivery: Delivery,
-) -> RemovedRestrictions {
+) -> Result<RemovedRestrictions, Problem> {
     let permissions = LazyCell::new(|| api.access.at(view).permissions(principal.identity()));
     let choice = principal.on_unprotected();
     let can_change =
         |policy: &Resource| permissions.allows(AccessVerb::Update, &Target::read(policy));
     let is_confirmed = |policy: &Resource| choice == OnUnprotected::Allow && can_change(policy);
-    let decision = api
-        .protection
-        .decide(view, &proposal.changes, &is_confirmed);
     let can_read = |key: &ResourceKey| {
         view.get(key)
             .is_none_or(|resource| permissions.can_read(resource))
@@ -232,6 +57,27 @@ pub(crate) fn review(
     let can_close = choice == OnUnprotected::Close && delivery == Delivery::AtOnce;
     // Kubernetes has already stored what `torii-kube` writes.
     let is_forwarded = can_close && permissions.is_admin();
+
+    let write = api.protection.read(view, &proposal.changes);
+    let checks_restrictions = write.changes_routing && write.has_restrictions;
+    // Only a stored object gets a status, so the zone reports the budgets of those.
+    let checks_budgets = write.has_shared_gateway && !is_forwarded;
+    if !checks_restrictions && !checks_budgets {
+        return Ok(RemovedRestrictions::default());
+    }
+    let index = api.protection.index(view);
+    let resolved = index.resolve(&write.versions);
+    if checks_budgets {
+        check_budgets(view, &resolved, &write.versions, can_read)?;
+    }
+    if !checks_restrictions {
+        return Ok(RemovedRestrictions::default());
+    }
+    let context = WriteContext {
+        now: write.now,
+        is_confirmed: &is_confirmed,
+    };
+    let decision = decide(&resolved, context);
 
     let mut deliberate = BTreeSet::new();
     let mut side_effects = BTreeSet::new();
@@ -295,10 +141,36 @@ pub(crate) fn review(
         });
         lines
     });
-    RemovedRestrictions {
+    Ok(RemovedRestrictions {
         deliberate,
         side_effects,
-    }
+    })
+}
+
+/// Returns 409 with the cost, the limit and who can raise it. Concurrent writes can each pass, and the zones
+/// then reject the newer.
+fn check_budgets(
+    view: &View,
+    resolved: &ResolvedWrite<'_>,
+    versions: &Versions,
+    can_read: impl Fn(&ResourceKey) -> bool,
+) -> Result<(), Problem> {
+    let mut changed = versions.clone();
+    changed.retain(|(key, new)| {
+        let both = view.get(key).zip(new.as_ref());
+        both.is_none_or(|(old, new)| old.spec != new.spec || old.labels != new.labels)
+    });
+    let Some((key, cause)) = resolved.over_budget(&changed) else {
+        return Ok(());
+    };
+    let object = if can_read(&key) {
+        key.to_string()
+    } else {
+        "an object that you may not read".to_owned()
+    };
+    Err(Problem::conflict(format!(
+        "the change leaves no room for {object}: {cause}. Nothing was stored"
+    )))
 }
 
 /// Like [`review`], for a write. Adds the confirmed losses to the actor that the audit log records, and returns
@@ -313,7 +185,7 @@ pub(crate) fn enforce(
     proposal: &mut Proposal,
     delivery: Delivery,
 ) -> Result<Vec<String>, Problem> {
-    let removed = review(api, principal, view, proposal, delivery);
+    let removed = review(api, principal, view, proposal, delivery)?;
     require_confirmation(principal, &removed.side_effects)?;
     if !removed.side_effects.is_empty() {
         proposal.by = format!(

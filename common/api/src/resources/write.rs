@@ -22,7 +22,6 @@ use torii_store::{Committed, Error as StoreError, IdempotencyKey, Outcome, Propo
 use crate::api::Api;
 use crate::authn::authz::{self, write::WriteContext};
 use crate::authn::lockout;
-use crate::resources::budget;
 use crate::resources::edge_policies;
 use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
@@ -130,7 +129,6 @@ fn plan_plain_write(
 ) -> Result<(Proposal, Vec<String>), BatchError> {
     let mut draft = plan_authorized(api, principal, view, intents, owner)?;
     check_plain_write(api, view, principal, &draft.changes[..intents.len()])?;
-    budget::enforce(api, principal, view, &draft.changes)?;
     let losses = protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
     let now = Timestamp::now();
     draft

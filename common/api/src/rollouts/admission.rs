@@ -19,7 +19,6 @@ use super::secrets::is_used_by_control_plane;
 use crate::api::Api;
 use crate::authn::authz;
 use crate::resources::batch::put_intent;
-use crate::resources::budget;
 use crate::resources::owner_label::{BatchOwner, owner_of};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::protection::{self, Delivery};
@@ -208,7 +207,6 @@ impl Admission<'_> {
         let planned =
             write::plan_authorized(self.api, &author, self.view, &intents, owner.as_ref());
         let mut proposal = planned.map_err(describe)?;
-        budget::enforce(self.api, &author, self.view, &proposal.changes)?;
         protection::enforce(
             self.api,
             &author,
@@ -295,7 +293,6 @@ impl Admission<'_> {
     ) -> Result<AdmittedChange, BatchError> {
         let Self { api, view, now } = self;
         let mut whole = write::plan_authorized(api, principal, view, intents, owner)?;
-        budget::enforce(api, principal, view, &whole.changes)?;
         protection::enforce(api, principal, view, &mut whole, Delivery::Staged)?;
         let requested = whole.changes.iter().take(intents.len()).cloned();
         let results: Vec<_> = requested

@@ -53,7 +53,7 @@ impl AdmittedAttempt {
             && Arc::ptr_eq(&self.roles, &current.roles)
             && !changed
                 .iter()
-                .any(|key| ProtectionIndex::kinds().any(|kind| kind == key.kind.as_str()))
+                .any(|key| ProtectionIndex::routing_kinds().any(|kind| kind == key.kind.as_str()))
     }
 }
 

@@ -1,17 +1,17 @@
-//! Applies the decisions of `torii_protection::budget`.
+//! Applies the decisions of `crate::budget`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_protection::budget::BudgetIndex;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
 
 use super::GatewayResolver;
+use crate::budget::BudgetIndex;
 use crate::dependencies::ResolverInput;
 use crate::model::{ResolvedRoute, ResolvedRule, RouteKind};
 use crate::reference::ApiFailure;
-use crate::route::{ListenerKey, ParentAttachment};
+use crate::route::{ListenerKey, ParentAttachment, not_accepted};
 use crate::rule::widen;
 
 /// Listeners, each with its Gateway.
@@ -21,7 +21,7 @@ type Listeners = BTreeMap<ListenerKey, NamespacedName>;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ClosedRoute {
     route: Arc<ResolvedRoute>,
-    listeners: Listeners,
+    pub(super) listeners: Listeners,
 }
 
 impl ClosedRoute {
@@ -50,7 +50,7 @@ impl ClosedRoute {
     }
 }
 
-/// Detaches a route from the Gateways on which it is over budget. Returns where it must stay closed.
+/// Detaches a route from the Gateways on which it or its ListenerSet is over budget. Returns where it must stay closed.
 pub(super) fn detach(
     route: &ResourceKey,
     attachments: &mut [ParentAttachment<'_>],
@@ -59,6 +59,9 @@ pub(super) fn detach(
     let mut closed = Listeners::new();
     for attachment in attachments {
         let parent = attachment.parent;
+        if budgets.rejection(&parent.gateway, &parent.key).is_some() {
+            attachment.listeners = Err(not_accepted(parent));
+        }
         let Ok(listeners) = &attachment.listeners else {
             continue;
         };
@@ -79,12 +82,14 @@ pub(super) fn detach(
 }
 
 impl GatewayResolver {
-    /// Gives the changed objects to the budgets, and marks those whose acceptance or usage changes.
-    pub(super) fn update_budgets(&mut self) {
+    /// Gives the changed objects and `parents` to the budgets, and marks those whose acceptance or usage changes.
+    pub(super) fn update_budgets(&mut self, parents: BTreeSet<ResourceKey>) {
         let objects: Vec<_> = std::mem::take(&mut self.budget_changes)
             .into_iter()
             .collect();
-        let changes = self.objects.budgets.update(&objects);
+        let mut budgets = std::mem::take(&mut self.objects.budgets);
+        let changes = budgets.update(&objects, parents, &self.objects);
+        self.objects.budgets = budgets;
         let gateways = &self.objects.gateways;
         let name_of =
             |key: &ResourceKey| gateways.get(key).map(|gateway| gateway.meta.name.clone());
@@ -92,6 +97,10 @@ impl GatewayResolver {
             if RouteKind::of(&key).is_some() {
                 self.route_inputs.dirty.insert(key);
             } else if key.kind.as_str() == "ListenerSet" {
+                if let Some(set) = self.objects.parents.get(&key) {
+                    let input = ResolverInput::Parent(set.kind, set.name.clone());
+                    self.route_inputs.invalidate(&input);
+                }
                 self.owner_inputs.dirty.insert(key);
             } else if key.kind.as_str() == "ACMECertificate" {
                 self.owner_inputs

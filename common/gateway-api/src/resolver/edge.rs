@@ -164,7 +164,7 @@ impl GatewayResolver {
             failures: Vec::new(),
         };
         let mut by_listener = BTreeMap::new();
-        for listener in owner.parent.listeners.iter().flatten() {
+        for listener in owner.selectable().unwrap_or_default() {
             let section = Some(&*listener.name);
             let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
             let mut attached = Vec::new();
@@ -320,16 +320,19 @@ impl GatewayResolver {
                 .map(|rule| (rule.name.as_deref(), &*rule.policies));
             return Some((&attached.attachment.gateways, rules.collect()));
         }
-        let parent = &self.owners.get(key)?.parent;
+        let owner = self.owners.get(key)?;
         let policies = self.listener_policies.get(key);
-        let listeners = parent.listeners.as_ref()?.iter().map(|listener| {
+        let listeners = owner.selectable()?.iter().map(|listener| {
             let attached = policies.and_then(|all| all.by_listener.get(&listener.name));
             (
                 Some(&*listener.name),
                 attached.map_or(&[][..], |attached| attached),
             )
         });
-        Some((std::slice::from_ref(&parent.gateway), listeners.collect()))
+        Some((
+            std::slice::from_ref(&owner.parent.gateway),
+            listeners.collect(),
+        ))
     }
 
     fn certificate_status(&self, key: &ResourceKey) -> Option<ObjectStatus> {

@@ -141,7 +141,7 @@ impl GatewayResolver {
             self.listener_policy_inputs
                 .dirty
                 .insert(owner.meta.key.clone());
-            let parent = ResolverInput::Parent(owner.kind, owner.meta.name.clone());
+            let parent = ResolverInput::Parent(owner.parent.kind, owner.meta.name.clone());
             self.route_inputs.invalidate(&parent);
         }
         let users = self.service_users.keys().filter(|(_, user)| user == name);

@@ -12,6 +12,7 @@ use crate::dependencies::ResolverInput;
 use crate::edge::challenges::{ChallengeInputs, GatewayChallenges};
 use crate::gateway::{ListenerOwner, OwnerId, OwnerRole};
 use crate::model::{ListenerId, ResolvedGateway, ResolvedListeners};
+use crate::parent::RouteParent;
 use crate::reference::ObjectReader;
 
 /// What the Gateways with one name and their ListenerSets have in common.
@@ -30,8 +31,26 @@ impl GatewayResolver {
             .get(&self.objects.gateways.find(name, true)?.meta.key)
     }
 
-    /// Resolves the listeners of the changed owners, and marks the routes of changed parents.
-    pub(super) fn update_listeners(&mut self) {
+    /// Decides what can attach to the changed Gateways and ListenerSets. Returns those for which that differs.
+    pub(super) fn update_parents(&mut self) -> BTreeSet<ResourceKey> {
+        let mut changed = BTreeSet::new();
+        for key in std::mem::take(&mut self.parent_inputs.dirty) {
+            let mut reader = ObjectReader::new(&self.objects);
+            let new = RouteParent::resolve(&key, &mut reader);
+            self.parent_inputs.set(&key, reader.inputs);
+            for version in self.objects.parents.put(&key, new) {
+                let input = ResolverInput::Parent(version.kind, version.name.clone());
+                self.route_inputs.invalidate(&input);
+                changed.insert(key.clone());
+            }
+            self.owner_inputs.dirty.insert(key);
+        }
+        changed
+    }
+
+    /// Resolves the listeners of the changed owners, and of those that they conflict with. Returns both.
+    pub(super) fn update_listeners(&mut self) -> Vec<ResourceKey> {
+        let mut changed = Vec::new();
         let mut affected = AffectedOwners::default();
         for key in std::mem::take(&mut self.owner_inputs.dirty) {
             let id = OwnerId::of(&key, &self.objects);
@@ -44,16 +63,19 @@ impl GatewayResolver {
                 None => {}
             }
             affected.conflicts.extend(id.map(Arc::new));
+            changed.push(key);
         }
         // In order of precedence, because the conflicts of an owner depend on those before it.
         while let Some(id) = affected.conflicts.pop_first() {
             // It may have been removed since a neighbor marked it.
             if OwnerId::of(&id.key, &self.objects).as_ref() == Some(&*id) {
                 self.update_owner(&id, &mut affected);
+                changed.push(id.key.clone());
             }
         }
         self.dirty_owners
             .extend(affected.outputs.iter().map(|id| id.key.clone()));
+        changed
     }
 
     fn remove_owner(&mut self, old: &ListenerOwner, affected: &mut AffectedOwners) {
@@ -66,7 +88,6 @@ impl GatewayResolver {
         self.owners.remove(&id.key);
         self.owner_inputs.set(&id.key, BTreeSet::new());
         self.statuses.remove(&id.key);
-        self.set_parent(old, false);
         self.listener_policy_inputs.dirty.insert(id.key.clone());
         self.dirty_outputs.insert(id.gateway.clone());
     }
@@ -86,26 +107,8 @@ impl GatewayResolver {
         gateway.accepted_sets += u32::from(new.is_accepted_set());
         gateway.accepted_sets -=
             u32::from(old.as_deref().is_some_and(ListenerOwner::is_accepted_set));
-        if old.is_none_or(|old| old.parent != new.parent) {
-            self.set_parent(&new, true);
-        }
         self.owners.insert(id.key.clone(), Arc::new(new));
         self.listener_policy_inputs.dirty.insert(id.key.clone());
-    }
-
-    fn set_parent(&mut self, owner: &ListenerOwner, is_present: bool) {
-        let name = (owner.kind, owner.meta.name.clone());
-        let mut parents = self.parents.remove(&name).unwrap_or_default();
-        parents.retain(|parent| parent.key != owner.meta.key);
-        if is_present {
-            parents.push(Arc::clone(&owner.parent));
-            parents.sort_by(|left, right| left.key.cmp(&right.key));
-        }
-        if !parents.is_empty() {
-            self.parents.insert(name, parents);
-        }
-        self.route_inputs
-            .invalidate(&ResolverInput::Parent(owner.kind, owner.meta.name.clone()));
     }
 
     /// Updates the listeners and statuses of the marked owners, and returns their Gateways.

@@ -11,7 +11,7 @@ use torii_resource::gateway_api::status::{
 use torii_resource::{Interner, Resource, ResourceKey};
 
 use super::budget::{self, ClosedRoute};
-use super::{GatewayResolver, set_shared_status};
+use super::{GatewayResolver, ResolverChanges, set_shared_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::edge::PolicyLevel;
 use crate::failover::FailoverScope;
@@ -27,7 +27,7 @@ pub(super) struct AttachedRoute {
     pub(super) route: Arc<ResolvedRoute>,
     /// The form for the listeners that terminate TLS, if others pass it through.
     terminated: Option<Arc<ResolvedRoute>>,
-    closed: Option<Box<ClosedRoute>>,
+    pub(super) closed: Option<Box<ClosedRoute>>,
     pub(super) attachment: Arc<RouteAttachment>,
     backends: Box<[BackendTarget]>,
 }
@@ -37,7 +37,7 @@ pub(super) struct AttachedRoute {
 pub(super) struct RouteAttachment {
     is_accepted: bool,
     /// Each with whether it passes TLS through.
-    listeners: Box<[(ListenerKey, bool)]>,
+    pub(super) listeners: Box<[(ListenerKey, bool)]>,
     pub(super) gateways: Box<[NamespacedName]>,
 }
 
@@ -80,12 +80,12 @@ impl GatewayResolver {
         self.route_inputs.dirty.insert(key.clone());
     }
 
-    /// Resolves the routes whose inputs have changed. Returns those that cannot be decoded.
+    /// Resolves the routes whose inputs have changed, and adds them to `changes`.
     pub(super) fn update_routes(
         &mut self,
         mesh: MeshServiceLookup<'_>,
-    ) -> Vec<(ResourceKey, String)> {
-        let mut undecodable = Vec::new();
+        changes: &mut ResolverChanges,
+    ) {
         for key in std::mem::take(&mut self.route_inputs.dirty) {
             let stored = self.objects.routes.get_key_value(&key);
             let decoded = RouteKind::of(&key)
@@ -94,7 +94,7 @@ impl GatewayResolver {
             let key = stored.map_or_else(|| Arc::new(key), |(shared, _)| Arc::clone(shared));
             let route = decoded.transpose().unwrap_or_else(|reason| {
                 self.objects.routes.remove(&key);
-                undecodable.push((ResourceKey::clone(&key), reason));
+                changes.undecodable.push((ResourceKey::clone(&key), reason));
                 None
             });
             let (new, status) = route
@@ -107,6 +107,7 @@ impl GatewayResolver {
             if self.routes.get(&key) == new.as_ref() {
                 continue;
             }
+            changes.routes.push(Arc::clone(&key));
             self.dirty_statuses.extend(self.edge.keys_for(&key));
             if let Some(old) = self.routes.remove(&key) {
                 self.count_route(&old, false);
@@ -116,7 +117,6 @@ impl GatewayResolver {
                 self.routes.insert(key, new);
             }
         }
-        undecodable
     }
 
     fn resolve_route(
@@ -126,7 +126,7 @@ impl GatewayResolver {
         mesh: MeshServiceLookup<'_>,
     ) -> (AttachedRoute, Arc<ObjectStatus>) {
         let mut reader = ObjectReader::new(&self.objects);
-        let mut attachments = attach(route, &self.parents, &mut reader);
+        let mut attachments = attach(route, &mut reader);
         let closed = budget::detach(key, &mut attachments, &self.objects.budgets);
         let mut passes_through = BTreeMap::new();
         let mut gateways = BTreeSet::new();

@@ -13,7 +13,7 @@ use torii_resource::{ResourceKey, edge, gateway_api as api, hostname};
 use crate::backend::RouteBackends;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::{CheckedEdgePolicy, stored_key};
-use crate::edge::{PolicyLevel, compile};
+use crate::edge::{AttachedPolicy, PolicyLevel, compile};
 use crate::model::{
     BackendTarget, BackendUse, ResolvedBackend, ResolvedMirror, ResolvedRedirect, ResolvedRule,
     RouteKind,
@@ -22,13 +22,71 @@ use crate::reference::ApiFailure;
 
 const MILLION: u64 = 1_000_000;
 
-pub(super) fn add_to_rule(
+/// Adds the policies of all filters that are valid, and returns why the first other one is not.
+pub(super) fn add_policies(
     rule: &mut ResolvedRule,
     filters: &[api::Filter],
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
     let mut policies = Vec::new();
+    let mut first_error = None;
+    for (index, filter) in filters.iter().enumerate() {
+        let attach = match filter.r#type.as_str() {
+            "ExternalAuth" => external_auth,
+            "ExtensionRef" => extension,
+            _ => continue,
+        };
+        match attach(filter, &format!("{field}.filters[{index}]"), backends) {
+            Ok(policy) => policies.push(policy),
+            Err(cause) if first_error.is_none() => first_error = Some(cause),
+            Err(_) => {}
+        }
+    }
+    rule.policies = policies.into();
+    first_error.map_or(Ok(()), Err)
+}
+
+fn external_auth(
+    filter: &api::Filter,
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<AttachedPolicy, String> {
+    let (spec, field) = required(&filter.external_auth, field, "externalAuth")?;
+    let service = spec
+        .to_service()
+        .map_err(|cause| format!("{field}.{cause}"))?;
+    let route = backends.route;
+    let resource = ResourceRef {
+        kind: RouteKind::of(&route.key).map_or("", RouteKind::name),
+        mesh: Arc::default(),
+        name: route.key.name.as_str().into(),
+    };
+    let policy = compile::filter(&service, resource.field(field), route);
+    Ok(backends.attach(&policy, route, PolicyLevel::Filter))
+}
+
+fn extension(
+    filter: &api::Filter,
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<AttachedPolicy, String> {
+    let (spec, field) = required(&filter.extension_ref, field, "extensionRef")?;
+    let policy = find_policy(spec, backends).map_err(|failure| {
+        let failure = failure.at(&field);
+        backends.failures.push(failure.clone());
+        failure.message
+    })?;
+    Ok(backends.attach(&policy.resolved, &policy.meta, PolicyLevel::Filter))
+}
+
+/// Adds the filters that are no [policies](add_policies).
+pub(super) fn add_to_rule(
+    rule: &mut ResolvedRule,
+    filters: &[api::Filter],
+    field: &str,
+    backends: &mut RouteBackends<'_, '_>,
+) -> Result<(), String> {
     let mut set_host = None;
     for (index, filter) in filters.iter().enumerate() {
         let field = format!("{field}.filters[{index}]");
@@ -88,30 +146,7 @@ pub(super) fn add_to_rule(
                 }
                 rule.cors = Some(Box::new(spec.clone()));
             }
-            "ExternalAuth" => {
-                let (spec, field) = required(&filter.external_auth, &field, "externalAuth")?;
-                let service = spec
-                    .to_service()
-                    .map_err(|cause| format!("{field}.{cause}"))?;
-                let route = backends.route;
-                let kind = RouteKind::of(&route.key).map_or("", RouteKind::name);
-                let resource = ResourceRef {
-                    kind,
-                    mesh: Arc::default(),
-                    name: route.key.name.as_str().into(),
-                };
-                let policy = compile::filter(&service, resource.field(field), route);
-                policies.push(backends.attach(&policy, route, PolicyLevel::Filter));
-            }
-            "ExtensionRef" => {
-                let (spec, field) = required(&filter.extension_ref, &field, "extensionRef")?;
-                let policy = find_policy(spec, backends).map_err(|failure| {
-                    let failure = failure.at(&field);
-                    backends.failures.push(failure.clone());
-                    failure.message
-                })?;
-                policies.push(backends.attach(&policy.resolved, &policy.meta, PolicyLevel::Filter));
-            }
+            "ExternalAuth" | "ExtensionRef" => {}
             _ => {
                 let host = edit_headers(
                     &mut rule.request,
@@ -125,7 +160,6 @@ pub(super) fn add_to_rule(
         }
     }
     rule.host = rule.host.take().or(set_host);
-    rule.policies = policies.into();
     Ok(())
 }
 

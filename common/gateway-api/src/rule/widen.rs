@@ -3,10 +3,11 @@
 //! reach a rule without its policies.
 
 use torii_ir::{HttpMatch, PathMatch, ValueMatch};
-use torii_protection::budget::is_too_large_to_close;
 use torii_resource::gateway_api::{self as api, acceptance::check_regex, matches};
 
 use crate::model::ResolvedMatch;
+
+use crate::budget::is_too_large_to_close;
 
 pub(super) fn http(index: usize, spec: &api::HttpRouteMatch) -> ResolvedMatch {
     let mut spec = spec.clone();

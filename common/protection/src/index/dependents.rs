@@ -3,113 +3,35 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use torii_resource::ResourceKey;
 use torii_resource::edge::GatewayPort;
-use torii_resource::gateway_api::{ListenerSet, SourceMeta, copy_name, original_name};
-use torii_resource::{JsonKind as _, ResourceKey};
+use torii_resource::gateway_api::copy_name;
 
-use super::{HostKey, Parent, ProtectionIndex};
-use crate::budget::{paired_with, written_key};
+use super::{HostKey, ProtectionIndex};
 use crate::listener::{Listener, PARENT_KINDS};
-use crate::route::Route;
+use crate::route::KUMA_ROUTE_KINDS;
 
 fn is_mesh_gateway(key: &ResourceKey) -> bool {
     key.kind.as_str() == "MeshGateway"
 }
 
-/// Returns the key of the parent that a ListenerSet names, or `None` for other kinds.
-fn named_gateway(parent: &Parent) -> Option<ResourceKey> {
-    if parent.resource.key.kind.as_str() != "ListenerSet" {
-        return None;
-    }
-    let set = ListenerSet::decode(&parent.resource.spec).ok()?;
-    let namespace = SourceMeta::of(&parent.resource).name.namespace;
-    let (kind, name) = set.parent_ref.target(&namespace)?;
-    Some(written_key(&ResourceKey::new(
-        kind,
-        "",
-        &name.resource_name(),
-    )))
-}
-
 impl ProtectionIndex {
-    pub(super) fn link_route(
-        &mut self,
-        key: &ResourceKey,
-        old: Option<&Route>,
-        new: Option<&Route>,
-    ) {
-        for parent in old.iter().flat_map(|route| &route.parents) {
-            self.routes_by_parent
-                .remove(&(parent.clone(), Some(key.clone())));
+    /// Returns the routes on the listeners of `parents`, and all routes in the mesh of a MeshGateway.
+    pub(super) fn routes_of(&self, parents: &BTreeSet<ResourceKey>) -> BTreeSet<ResourceKey> {
+        let mut found = BTreeSet::new();
+        let mut meshes = BTreeSet::new();
+        for parent in parents {
+            if is_mesh_gateway(parent) {
+                meshes.insert(&parent.mesh);
+            } else {
+                found.extend(self.resolver.routes_on(parent));
+            }
         }
-        for parent in new.iter().flat_map(|route| &route.parents) {
-            self.routes_by_parent
-                .insert((parent.clone(), Some(key.clone())));
-        }
-    }
-
-    pub(super) fn link_set(
-        &mut self,
-        key: &ResourceKey,
-        old: Option<&Parent>,
-        new: Option<&Parent>,
-    ) {
-        if let Some(gateway) = old.and_then(named_gateway) {
-            self.sets_by_gateway.remove(&(gateway, Some(key.clone())));
-        }
-        if let Some(gateway) = new.and_then(named_gateway) {
-            self.sets_by_gateway.insert((gateway, Some(key.clone())));
-        }
-    }
-
-    /// Returns the ListenerSets that may attach to one of `parents`.
-    pub(super) fn sets_of<'a>(
-        &self,
-        parents: impl Iterator<Item = &'a ResourceKey>,
-    ) -> Vec<ResourceKey> {
-        parents
-            .flat_map(|key| paired_with(&self.sets_by_gateway, &written_key(key)))
-            .collect()
-    }
-
-    /// Returns the routes that may attach to one of `parents`, or that are in one of `namespaces`.
-    pub(super) fn routes_of(
-        &self,
-        parents: &BTreeSet<ResourceKey>,
-        namespaces: &BTreeSet<&str>,
-    ) -> Vec<Arc<Route>> {
-        let mut written = BTreeSet::new();
-        for key in parents {
-            let kind = key.kind.as_str();
-            written.insert(ResourceKey::new(
-                kind,
-                &key.mesh,
-                original_name(kind, &key.name),
-            ));
-        }
-        if namespaces.is_empty() && !parents.iter().any(is_mesh_gateway) {
-            let keys: BTreeSet<_> = written
-                .iter()
-                .flat_map(|parent| paired_with(&self.routes_by_parent, parent))
-                .collect();
-            return keys
-                .iter()
-                .filter_map(|key| self.routes.get(key))
-                .cloned()
-                .collect();
-        }
-        let meshes: BTreeSet<_> = parents.iter().map(|parent| &parent.mesh).collect();
-        let mut found = Vec::new();
-        for (key, route) in &self.routes {
-            let namespace = route
-                .rules
-                .first()
-                .and_then(|rule| rule.namespace.as_deref());
-            if namespace.is_some_and(|name| namespaces.contains(name))
-                || route.parents.iter().any(|parent| written.contains(parent))
-                || !key.mesh.is_empty() && meshes.contains(&key.mesh)
-            {
-                found.push(Arc::clone(route));
+        for mesh in meshes {
+            for kind in KUMA_ROUTE_KINDS {
+                let later = self.routes.range(ResourceKey::new(kind, mesh, "")..);
+                let keys = later.map(|(key, _)| key.clone());
+                found.extend(keys.take_while(|key| key.kind.as_str() == kind && key.mesh == *mesh));
             }
         }
         found
@@ -119,23 +41,25 @@ impl ProtectionIndex {
     pub(super) fn routes_on(&self, targets: &BTreeSet<ResourceKey>) -> Vec<ResourceKey> {
         let mut parents = targets.clone();
         parents.retain(|target| PARENT_KINDS.contains(&target.kind.as_str()));
-        let mut routes = if parents.iter().any(is_mesh_gateway) {
-            self.routes.values().cloned().collect()
-        } else {
-            let mut owners = parents.clone();
-            owners.extend(self.sets_of(parents.iter()));
-            self.routes_of(&owners, &BTreeSet::new())
-        };
-        routes.retain(|route| {
-            let mut listeners = route.matches.iter().map(|entry| &entry.listener);
-            listeners.any(|listener| {
+        let mut owners = parents.clone();
+        for parent in &parents {
+            owners.extend(self.resolver.sets_of(parent).into_iter().cloned());
+        }
+        let mut found = Vec::new();
+        for key in self.routes_of(&owners) {
+            let matches = self
+                .routes
+                .get(&key)
+                .into_iter()
+                .flat_map(|route| &route.matches);
+            let mut listeners = matches.map(|entry| &entry.listener);
+            if listeners.any(|listener| {
                 parents.contains(&listener.owner) || parents.contains(&listener.gateway)
-            })
-        });
-        routes
-            .iter()
-            .map(|route| route.resource.key.clone())
-            .collect()
+            }) {
+                found.push(key);
+            }
+        }
+        found
     }
 
     /// Returns at least one listener of each port of the gateways that can have the proxies of `gateway`:
@@ -172,6 +96,7 @@ impl ProtectionIndex {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use torii_resource::gateway_api::original_name;
     use torii_resource::{Mode, Resource, Stamp};
 
     use super::*;
@@ -180,7 +105,9 @@ mod tests {
         let key = ResourceKey::new(kind, "", name);
         let resource = Resource {
             key: key.clone(),
-            labels: [].into(),
+            labels: [("kuma.io/display-name", original_name(kind, name))]
+                .into_iter()
+                .collect(),
             spec: spec.to_string().into(),
             created: Stamp::default(),
             modified: Stamp::default(),
@@ -207,7 +134,7 @@ mod tests {
             let targets = BTreeSet::from([key.clone()]);
             index.update(&[write("Gateway", &name, &gateway)]);
             assert_eq!(index.routes_on(&targets).len(), 2, "{name}");
-            let written = written_key(&key);
+            let written = ResourceKey::new("Gateway", "", "edge.x");
             assert_eq!(index.port_listeners(&written).len(), 2, "{name}");
 
             index.update(&[(key, None)]);

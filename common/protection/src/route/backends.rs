@@ -1,81 +1,61 @@
-//! Compares the backends of two rules, as far as their references tell.
+//! Compares the backends of two rules, as far as their names tell.
 
 use std::collections::BTreeSet;
 
-use torii_resource::gateway_api as api;
-use torii_resource::gateway_api::acceptance::weight;
+use torii_gateway_api::{BackendTarget, ResolvedRule};
+use torii_resource::edge::BackendName;
 
-/// Where a rule sends requests. The default stands for backends that are not known.
-#[derive(Debug, Default, PartialEq)]
+/// Where a rule sends requests, and copies of them. The default stands for backends that are not known.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Backends {
-    /// The backends and mirrors, whatever their weights.
-    all: BTreeSet<Backend>,
-    /// The backends that get requests.
-    served: BTreeSet<Backend>,
+    /// Empty if one of them is not known.
+    pub(crate) all: BTreeSet<BackendName>,
+    /// Without the mirrors.
+    served: BTreeSet<BackendName>,
 }
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Backend {
-    kind: String,
-    name: String,
-    /// Only a Service has one.
-    namespace: Option<String>,
-    /// A mesh service has none.
-    port: Option<u32>,
-}
-
-impl Backend {
-    fn new(reference: &api::BackendRef, namespace: &str) -> Self {
-        let kind = reference.kind.as_deref().unwrap_or("Service");
-        let namespace = reference.namespace.as_deref().unwrap_or(namespace);
-        let has_port = ["Service", api::HOST_KIND].contains(&kind);
-        Self {
-            kind: kind.to_owned(),
-            name: reference.name.clone(),
-            namespace: (kind == "Service").then(|| namespace.to_owned()),
-            port: if has_port { reference.port } else { None },
+fn name_of(target: &BackendTarget) -> Option<BackendName> {
+    match target {
+        BackendTarget::Service(used) if used.is_host() => {
+            Some(BackendName::Host(used.service.name.to_string(), used.port))
         }
+        BackendTarget::Service(used) => Some(BackendName::Service(used.to_string())),
+        BackendTarget::Mesh(name, _) => {
+            let (kind, name) = name.split_once('/').unwrap_or(("", name));
+            Some(BackendName::Mesh(kind.to_owned(), name.to_owned()))
+        }
+        // It may be valid in a zone.
+        BackendTarget::Invalid => None,
     }
+}
 
-    /// Two kinds can name one server, and so can two hosts.
-    fn may_be(&self, other: &Self) -> bool {
-        self == other
-            || self.kind != other.kind
-            || self.kind == api::HOST_KIND && self.port == other.port
+/// Two kinds can name one server, and so can two hosts.
+fn may_be_same(left: &BackendName, right: &BackendName) -> bool {
+    match (left, right) {
+        (BackendName::Service(name), BackendName::Service(other)) => name == other,
+        (BackendName::Host(_, port), BackendName::Host(_, other)) => port == other,
+        (BackendName::Mesh(kind, _), BackendName::Mesh(other, _)) => kind != other || left == right,
+        _ => true,
     }
 }
 
 impl Backends {
-    /// Reads the backends and mirrors of a rule of a route in `namespace`.
-    pub(super) fn of_gateway_api(
-        namespace: &str,
-        references: &[api::HttpBackendRef],
-        filters: &[api::Filter],
-    ) -> Self {
-        let mut backends = Self::default();
-        for reference in references.iter().map(|spec| &spec.backend) {
-            backends.all.insert(Backend::new(reference, namespace));
-            if weight(reference) > 0 {
-                backends.served.insert(Backend::new(reference, namespace));
-            }
+    pub(super) fn of(rule: &ResolvedRule) -> Self {
+        let served = rule.backends.iter().map(|backend| name_of(&backend.target));
+        let mirrors = rule.mirrors.iter().map(|mirror| name_of(&mirror.target));
+        let all: Option<_> = served.clone().chain(mirrors).collect();
+        Self {
+            all: all.unwrap_or_default(),
+            served: served.flatten().collect(),
         }
-        for mirror in filters
-            .iter()
-            .filter_map(|filter| filter.request_mirror.as_ref())
-        {
-            backends
-                .all
-                .insert(Backend::new(&mirror.backend_ref, namespace));
-        }
-        backends
     }
 
-    /// Returns `false` only if both have backends, and none of them can be the same server.
-    pub(crate) fn may_share(&self, other: &Self) -> bool {
+    /// Returns `false` only if both are known, and none of them can be the same server.
+    pub(crate) fn may_share(&self, others: &BTreeSet<BackendName>) -> bool {
         let mut all = self.all.iter();
         self.all.is_empty()
-            || other.all.is_empty()
-            || all.any(|backend| other.all.iter().any(|other| backend.may_be(other)))
+            || others.is_empty()
+            || all.any(|backend| others.iter().any(|other| may_be_same(backend, other)))
     }
 
     /// Returns whether both certainly send requests to one backend.

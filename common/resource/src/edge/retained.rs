@@ -82,6 +82,18 @@ pub struct RetainedMatch {
     pub awaits_target: bool,
 }
 
+/// A backend, as far as it can be identified without a zone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum BackendName {
+    /// `NAMESPACE/NAME:PORT`.
+    Service(String),
+    /// A name, address or socket, and its port.
+    Host(String, u32),
+    /// The kind and the name of a service in a mesh. The kind is empty for a `kuma.io/service`.
+    Mesh(String, String),
+}
+
 /// A port of the proxies of one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GatewayPort {

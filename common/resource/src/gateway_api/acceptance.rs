@@ -1,4 +1,4 @@
-//! The decisions about routes that both the resolver of a zone and admission make.
+//! The decisions about routes that validation and the resolver have in common.
 
 use super::{BackendRef, Filter, HttpBackendRef, KubernetesNamespace, NamespaceSelection};
 use crate::hostname::covers;

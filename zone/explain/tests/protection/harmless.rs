@@ -71,3 +71,42 @@ fn route_that_a_zone_keeps_from_protected_requests_is_no_loss() {
         );
     }
 }
+
+#[test]
+fn external_auth_filter_is_lost_like_a_policy() {
+    let service =
+        json!({"protocol": "HTTP", "backendRef": {"name": "auth", "port": 80}, "http": {}});
+    let filters = json!([{"type": "ExternalAuth", "externalAuth": service}]);
+    let checked = |name: &str, path: &str| {
+        let rule = json!({"matches": prefix(path), "filters": filters});
+        route(name, &["a.com"], rule)
+    };
+    for (change, expected) in [
+        ("-route admin".to_owned(), &[Takeover][..]),
+        ("route admin a.com /admin".to_owned(), &[Takeover]),
+        ("route open a.com /admin/x".to_owned(), &[Takeover]),
+        (checked("admin", "/admin/x"), &[Takeover]),
+        (format!("-route admin; {}", checked("new", "/admin")), &[]),
+        (checked("users", "/admin/users"), &[]),
+        ("-route admin; -route app".to_owned(), &[]),
+    ] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!(
+            "route app a.com /; {}",
+            checked("admin", "/admin")
+        ));
+        assert_eq!(causes(&zone.write(&change)), expected, "{change}");
+    }
+}
+
+#[test]
+fn rule_is_judged_when_the_policy_of_its_filter_arrives() {
+    let reference = json!({"group": "torii.io", "kind": "CompressionPolicy", "name": "gzip"});
+    let filters = json!([{"type": "ExtensionRef", "extensionRef": reference}]);
+    let rule = json!({"matches": prefix("/admin/x"), "filters": filters});
+    let mut zone = with_admin("HTTPRoute");
+    assert_eq!(causes(&zone.write(&route("open", &["a.com"], rule))), []);
+    zone.expect("a.com/admin/x 500");
+    let policy = "{type: CompressionPolicy, name: gzip.ns, spec: {encodings: [gzip]}}";
+    assert_eq!(causes(&zone.write(policy)), [Takeover]);
+}

@@ -83,8 +83,7 @@ impl Zone {
             ));
         }
         let decision = decide(
-            &self.protection,
-            &changes,
+            &self.protection.resolve(&changes),
             WriteContext {
                 now: self.now,
                 is_confirmed: &|_| self.is_confirmed,

@@ -14,7 +14,7 @@ use crate::resources::edge_policies::Author;
 use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{WriteIntent, plan};
 use crate::resources::protection::Delivery;
-use crate::resources::{budget, protection, quota};
+use crate::resources::{protection, quota};
 
 /// What a write would do.
 #[derive(Debug)]
@@ -69,9 +69,8 @@ pub(crate) async fn admit(
     if can_write {
         quota::check(&api.quotas, context, &proposal.changes[..intents.len()])?;
     }
-    budget::enforce(api, principal, &view, &proposal.changes)?;
     Ok(AdmittedBatch {
-        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce),
+        removed: protection::review(api, principal, &view, &mut proposal, Delivery::AtOnce)?,
         requested: intents.len(),
         view,
         proposal,

@@ -6,60 +6,49 @@ use std::sync::Arc;
 use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::budget::GatewayCost;
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
-use torii_resource::{JsonKind as _, Resource, ResourceKey, hostname};
+use torii_resource::{Resource, ResourceKey};
 
 use super::account::{Age, Charge, Host};
 use super::cost::{CERTIFICATE, LISTENER, PolicyCost, RouteCost, TEXT};
-use super::{BudgetIndex, GATEWAY, LISTENER_SET, written_key};
-use crate::index::NAMESPACE_KIND;
-use crate::listener::{Listener, Selection};
-use crate::route::gateway_api::attaches;
+use super::{BudgetIndex, GATEWAY, LISTENER_SET, NAMESPACE_KIND, written_key};
+use crate::listener::AttachmentRules;
+use crate::model::RouteKind;
+use crate::objects::{ApiObject, ApiObjects};
+use crate::reference::ObjectReader;
+use crate::route::{RouteSpec, attach};
 
 /// The charges of one route or ListenerSet.
 pub(super) struct ObjectCharges<'a> {
     index: &'a BudgetIndex,
+    objects: &'a ApiObjects,
     pub(super) meta: SourceMeta,
     /// What they depend on, by the keys that it was written with.
     pub(super) inputs: BTreeSet<ResourceKey>,
     pub(super) by_gateway: BTreeMap<ResourceKey, Vec<Charge>>,
 }
 
-/// Returns whether a route names a parent that may belong to the Gateway of another namespace.
-pub(super) fn may_have_foreign_gateway(route: &Resource) -> bool {
-    api::parent_refs(route).iter().any(|parent| {
-        let is_foreign = |namespace: &str| *namespace != *SourceMeta::of(route).name.namespace;
-        parent.kind.as_deref() == Some(LISTENER_SET)
-            || parent.namespace.as_deref().is_some_and(is_foreign)
-    })
-}
-
-/// Returns the virtual hosts that a route with these `hostnames` names.
-fn hosts(listeners: &[&Listener], hostnames: &[String]) -> Arc<[Host]> {
-    let mut names: BTreeSet<String> = hostnames
-        .iter()
-        .filter_map(|name| hostname::normalize(name))
-        .collect();
-    if hostnames.is_empty() {
-        names.insert("*".to_owned());
-    }
+/// Returns the virtual hosts that a route with these normalized `hostnames` names.
+fn hosts(listeners: &[&AttachmentRules], hostnames: &[Arc<str>]) -> Arc<[Host]> {
     let mut hosts = Vec::new();
     for listener in listeners {
-        for name in &names {
+        for name in hostnames {
             hosts.extend(intersection(name, &listener.hostname).map(|narrower| Host {
-                listener: (listener.port.number, listener.hostname.as_str().into()),
-                name: narrower.as_str().into(),
+                listener: (listener.port, Arc::clone(&listener.hostname)),
+                name: Arc::clone(narrower),
             }));
         }
     }
     hosts.into()
 }
 
-/// Returns whether a policy applies to a listener through its Gateway or ListenerSet `parent`.
-fn selects(policy: &PolicyCost, parent: &ResourceKey, listener: &Listener) -> bool {
-    let is_named = |section: &str| {
-        listener.owner == *parent
-            && matches!(&listener.selection, Selection::GatewayApi { name, .. } if name == section)
-    };
+/// Returns whether a policy applies through the Gateway or ListenerSet `parent` to a listener of `owner`.
+fn selects(
+    policy: &PolicyCost,
+    parent: &ResourceKey,
+    owner: &ResourceKey,
+    listener: &AttachmentRules,
+) -> bool {
+    let is_named = |section: &str| owner == parent && *listener.name == *section;
     policy
         .targets
         .iter()
@@ -67,18 +56,23 @@ fn selects(policy: &PolicyCost, parent: &ResourceKey, listener: &Listener) -> bo
 }
 
 impl<'a> ObjectCharges<'a> {
-    pub(super) fn new(resource: &Resource, index: &'a BudgetIndex) -> Self {
-        let meta = index.listeners.meta(resource);
+    pub(super) fn new(
+        resource: &Resource,
+        index: &'a BudgetIndex,
+        objects: &'a ApiObjects,
+    ) -> Self {
+        let meta = SourceMeta::of(resource);
         let mut charges = Self {
             index,
+            objects,
             inputs: BTreeSet::from([ResourceKey::new(NAMESPACE_KIND, "", &meta.name.namespace)]),
             meta,
             by_gateway: BTreeMap::new(),
         };
-        if resource.key.kind.as_str() == LISTENER_SET {
-            charges.add_listener_set(resource);
-        } else {
-            charges.add_route(resource);
+        match RouteKind::of(&resource.key).map(|kind| ApiObject::route(kind, resource)) {
+            Some(Ok(route)) => charges.add_route(resource, &route),
+            Some(Err(_)) => {}
+            None => charges.add_listener_set(resource),
         }
         charges
     }
@@ -94,37 +88,37 @@ impl<'a> ObjectCharges<'a> {
 
     /// Returns whether a Gateway or ListenerSet is in another namespace than the object.
     fn is_foreign(&self, parent: &ResourceKey) -> bool {
-        let name = self.index.parent_name(parent);
-        name.is_some_and(|name| name.namespace != self.meta.name.namespace)
+        let found = self.objects.parents.get(parent);
+        found.is_some_and(|parent| parent.name.namespace != self.meta.name.namespace)
     }
 
-    fn add_route(&mut self, resource: &Resource) {
+    fn add_route(&mut self, resource: &Resource, object: &ApiObject<RouteSpec>) {
         let index = self.index;
+        for reference in &object.spec.parents {
+            self.depend_on_parent(reference);
+        }
         // By the Gateway, and by the object that lists them.
-        let mut attached: BTreeMap<(&ResourceKey, &ResourceKey), Vec<&Listener>> = BTreeMap::new();
-        for reference in api::parent_refs(resource) {
-            self.depend_on_parent(&reference);
-            let Some(parent) = index.listeners.parent(&reference, &self.meta) else {
+        let mut attached: BTreeMap<_, Vec<&AttachmentRules>> = BTreeMap::new();
+        for attachment in attach(object, &mut ObjectReader::new(self.objects)) {
+            let parent = attachment.parent;
+            if !self.is_foreign(&parent.gateway_key) {
                 continue;
-            };
-            for listener in parent.listeners.iter().map(Arc::as_ref) {
-                if attaches(&self.meta, &reference, listener, &index.listeners) {
-                    let known = attached
-                        .entry((&listener.gateway, &listener.owner))
-                        .or_default();
-                    if !known.contains(&listener) {
-                        known.push(listener);
-                    }
+            }
+            self.inputs.insert(written_key(&parent.gateway_key));
+            for listener in attachment.listeners.unwrap_or_default() {
+                let known = attached
+                    .entry((&parent.gateway_key, &parent.key))
+                    .or_default();
+                if !known.contains(&listener) {
+                    known.push(listener);
                 }
             }
         }
-        attached.retain(|(gateway, _), _| self.is_foreign(gateway));
         if attached.is_empty() {
             return;
         }
-        let Some(route) = RouteCost::new(resource, &self.meta) else {
-            return;
-        };
+        let route = RouteCost::new(object);
+        let hostnames = &object.spec.hostnames;
         let mut parents = attached
             .keys()
             .flat_map(|(gateway, parent)| [*gateway, *parent]);
@@ -147,11 +141,11 @@ impl<'a> ObjectCharges<'a> {
                 ..Charge::new(
                     Age::new(resource, &self.meta),
                     parent.clone(),
-                    hosts(&listeners, &route.hostnames),
+                    hosts(&listeners, hostnames),
                 )
             };
             if !charge.hosts.is_empty() {
-                self.add_inherited(gateway, &charge, &listeners, &route.hostnames);
+                self.add_inherited(gateway, &charge, &listeners, hostnames);
                 let policies = self.route_policies(&route, parent);
                 self.add_sessions(gateway, &charge, &route, &policies);
                 self.add(gateway, charge, policies);
@@ -198,8 +192,8 @@ impl<'a> ObjectCharges<'a> {
         &mut self,
         gateway: &ResourceKey,
         route: &Charge,
-        listeners: &[&Listener],
-        hostnames: &[String],
+        listeners: &[&AttachmentRules],
+        hostnames: &[Arc<str>],
     ) {
         let index = self.index;
         for parent in BTreeSet::from([gateway, &route.parent]) {
@@ -208,7 +202,7 @@ impl<'a> ObjectCharges<'a> {
             }
             for policy in index.policies_of(parent) {
                 let mut selected = listeners.to_vec();
-                selected.retain(|listener| selects(policy, parent, listener));
+                selected.retain(|listener| selects(policy, parent, &route.parent, listener));
                 if selected.is_empty() || !policy.has_values() {
                     continue;
                 }
@@ -266,49 +260,52 @@ impl<'a> ObjectCharges<'a> {
 
     fn add_listener_set(&mut self, resource: &Resource) {
         let index = self.index;
-        let Ok(set) = api::ListenerSet::decode(&resource.spec) else {
-            return;
-        };
-        self.depend_on_parent(&set.parent_ref);
-        let Some(parent) = index.listeners.parents.get(&resource.key) else {
-            return;
-        };
-        let listeners: Vec<&Listener> = parent.listeners.iter().map(Arc::as_ref).collect();
-        let Some(first) = listeners
-            .first()
-            .filter(|first| self.is_foreign(&first.gateway))
+        let objects = self.objects;
+        let Some(set) = objects
+            .listener_sets
+            .get(&resource.key)
+            .map(|set| &set.spec)
         else {
             return;
         };
+        self.depend_on_parent(&set.parent_ref);
+        let Some(parent) = objects.parents.get(&resource.key) else {
+            return;
+        };
+        let gateway = &parent.gateway_key;
+        let all = parent.listeners.iter().flatten();
+        let listeners: Vec<_> = all.filter(|rules| !rules.hostname.is_empty()).collect();
+        if listeners.is_empty() || !self.is_foreign(gateway) {
+            return;
+        }
         let policies = index.policies_of(&resource.key);
         let mut is_protected = policies.iter().any(|policy| policy.restricts)
             || index
-                .policies_of(&first.gateway)
+                .policies_of(gateway)
                 .iter()
                 .any(|policy| policy.restricts && policy.has_exceptions);
         let mut fixed = LISTENER.times(set.listeners.len());
         let age = Age::new(resource, &self.meta);
-        for listener in set.listeners {
+        for listener in &set.listeners {
             let has_wildcard = listener.hostname.as_deref().unwrap_or("*").starts_with('*');
             for reference in listener.tls.iter().flat_map(|tls| &tls.certificate_refs) {
                 fixed = fixed.plus(self.certificate(reference));
                 if has_wildcard {
-                    self.add_route_certificates(&first.gateway, &age, &reference.name);
+                    self.add_route_certificates(gateway, &age, &reference.name);
                 }
             }
             // The routes of other namespaces are not in this account, and may be protected.
-            let from = listener
-                .allowed_routes
-                .and_then(|allowed| allowed.namespaces?.from);
+            let allowed = listener.allowed_routes.as_ref();
+            let from = allowed.and_then(|allowed| allowed.namespaces.as_ref()?.from.as_deref());
             is_protected |= from.is_some_and(|from| from != "Same");
         }
         let charge = Charge {
             fixed,
             closed: is_protected.then(GatewayCost::default),
-            ..Charge::new(age, resource.key.clone(), hosts(&listeners, &[]))
+            ..Charge::new(age, resource.key.clone(), hosts(&listeners, &["*".into()]))
         };
         self.add(
-            &first.gateway,
+            gateway,
             charge,
             policies.into_iter().map(|policy| (policy, 1)).collect(),
         );

@@ -14,7 +14,8 @@ use torii_resource::{JsonKind as _, Resource, ResourceKey, re2};
 
 use super::ACME_CERTIFICATE;
 use super::account::Age;
-use crate::route::gateway_api::or_any;
+use crate::objects::ApiObject;
+use crate::route::{RouteSpec, RuleSpecs};
 
 /// A virtual host with a route table of its own.
 pub(super) const HOST: GatewayCost = config(18 << 10);
@@ -67,7 +68,7 @@ const fn simple_regex(length: usize) -> GatewayCost {
 }
 
 /// Returns whether a match that only answers 500 must replace this expression with a simple, wider one.
-pub fn is_too_large_to_close(pattern: &str) -> bool {
+pub(crate) fn is_too_large_to_close(pattern: &str) -> bool {
     re2::program_bytes(pattern).is_some_and(|bytes| bytes > MAX_CLOSED_REGEX_BYTES)
 }
 
@@ -113,7 +114,6 @@ fn backend_name(backend: &api::BackendRef) -> String {
 /// The cost of a route, without its policies.
 #[derive(Debug, Default)]
 pub(super) struct RouteCost {
-    pub(super) hostnames: Vec<String>,
     /// For each virtual host that has the route.
     pub(super) served: GatewayCost,
     /// The same, if its matches only answer 500.
@@ -132,54 +132,53 @@ pub(super) struct RouteCost {
 }
 
 impl RouteCost {
-    /// Returns `None` if the route cannot be decoded.
-    pub(super) fn new(resource: &Resource, meta: &SourceMeta) -> Option<Self> {
+    pub(super) fn new(route: &ApiObject<RouteSpec>) -> Self {
         let mut cost = Self {
-            may_refuse: UnknownFields::of(resource) != UnknownFields::default(),
+            may_refuse: route.unknown != UnknownFields::default(),
             ..Self::default()
         };
-        match resource.key.kind.as_str() {
-            "HTTPRoute" => {
-                let route = api::HTTPRoute::decode(&resource.spec).ok()?;
-                cost.hostnames = route.hostnames;
-                for rule in route
-                    .rules
-                    .unwrap_or_else(|| vec![api::HttpRule::default()])
-                {
-                    let count = rule.matches.len().max(1);
+        match &route.spec.rules {
+            RuleSpecs::Http(rules) => {
+                for rule in rules {
                     let before = cost.served;
-                    for spec in or_any(rule.matches) {
-                        cost.add_match(&json!(spec), matches::http(0, &spec).ok());
-                    }
+                    let count = cost.add_matches(&rule.matches, |spec| {
+                        (json!(spec), matches::http(0, spec).ok())
+                    });
                     cost.served = cost.served.plus(of_value(&json!(rule.retry)).times(count));
-                    cost.add_action(&rule.filters, &rule.backend_refs, count, meta);
+                    cost.add_action(&rule.filters, &rule.backend_refs, count, &route.meta);
                     cost.add_sessions(before, &rule.backend_refs, count);
-                    cost.rules.push((rule.name, count));
+                    cost.rules.push((rule.name.clone(), count));
                 }
             }
-            "GRPCRoute" => {
-                let route = api::GRPCRoute::decode(&resource.spec).ok()?;
-                cost.hostnames = route.hostnames;
-                for rule in route.rules {
-                    let count = rule.matches.len().max(1);
+            RuleSpecs::Grpc(rules) => {
+                for rule in rules {
                     let before = cost.served;
-                    for spec in or_any(rule.matches) {
-                        cost.add_match(&json!(spec), matches::grpc(0, &spec).ok());
-                    }
-                    cost.add_action(&rule.filters, &rule.backend_refs, count, meta);
+                    let count = cost.add_matches(&rule.matches, |spec| {
+                        (json!(spec), matches::grpc(0, spec).ok())
+                    });
+                    cost.add_action(&rule.filters, &rule.backend_refs, count, &route.meta);
                     cost.add_sessions(before, &rule.backend_refs, count);
-                    cost.rules.push((rule.name, count));
+                    cost.rules.push((rule.name.clone(), count));
                 }
             }
-            "TLSRoute" => {
-                let route = api::TLSRoute::decode(&resource.spec).ok()?;
-                cost.hostnames = route.hostnames;
-                cost.add_streams(route.rules);
-            }
-            "TCPRoute" => cost.add_streams(api::TCPRoute::decode(&resource.spec).ok()?.rules),
-            _ => cost.add_streams(api::UDPRoute::decode(&resource.spec).ok()?.rules),
+            RuleSpecs::Stream(rules) => cost.add_streams(rules),
         }
-        Some(cost)
+        cost
+    }
+
+    /// Adds the matches of a rule, and returns their number. No matches means one that every request meets.
+    fn add_matches<T: Default>(
+        &mut self,
+        specs: &[T],
+        read: impl Fn(&T) -> (Value, Option<ResolvedMatch>),
+    ) -> usize {
+        let any = [T::default()];
+        let specs = if specs.is_empty() { &any } else { specs };
+        for spec in specs {
+            let (written, resolved) = read(spec);
+            self.add_match(&written, resolved);
+        }
+        specs.len()
     }
 
     /// Adds the copies of the last rule, which has `count` matches. `before` is the cost without that rule.
@@ -201,12 +200,12 @@ impl RouteCost {
         self.sessions = self.sessions.plus(copy.times(copies));
     }
 
-    fn add_streams(&mut self, rules: Vec<api::StreamRule>) {
+    fn add_streams(&mut self, rules: &[api::StreamRule]) {
         for rule in rules {
             self.served = self.served.plus(of_value(&json!(rule.backend_refs)));
             self.backends
                 .extend(rule.backend_refs.iter().map(backend_name));
-            self.rules.push((rule.name, 1));
+            self.rules.push((rule.name.clone(), 1));
         }
     }
 

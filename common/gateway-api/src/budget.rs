@@ -1,7 +1,7 @@
 //! Decides which routes, ListenerSets and edge policies exceed the budget of their namespace on a Gateway.
 //!
 //! Admission refuses the write of such an object, and a zone does not accept one that is stored. Both ask
-//! a `BudgetIndex`, whose answer depends only on the current resources. The
+//! the resolver, whose answer depends only on the current resources. The
 //! Gateway's own namespace has no budget, because it could raise it.
 
 mod account;
@@ -13,25 +13,25 @@ use std::fmt;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use torii_resource::gateway_api::budget::{BudgetUsage, GatewayCost};
+use torii_resource::gateway_api::budget::BudgetUsage;
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
-use torii_resource::labels::ORIGIN_ZONE;
-use torii_resource::meta::label;
-use torii_resource::{Mode, Resource, ResourceKey, edge};
+use torii_resource::{JsonKind as _, Resource, ResourceKey, edge};
 
-use crate::index::{NAMESPACE_KIND, ProtectionIndex};
+use crate::model::RouteKind;
+use crate::multimap::MultiMap;
+use crate::objects::ApiObjects;
 use account::{Account, Charge, Rejection};
-use charges::{ObjectCharges, may_have_foreign_gateway};
+use charges::ObjectCharges;
 use cost::PolicyCost;
 
-pub use cost::is_too_large_to_close;
+pub(crate) use cost::is_too_large_to_close;
 
-const ACME_CERTIFICATE: &str = "ACMECertificate";
+pub(crate) const ACME_CERTIFICATE: &str = "ACMECertificate";
 const GATEWAY: &str = "Gateway";
 const LISTENER_SET: &str = "ListenerSet";
-const LISTENER_KINDS: [&str; 3] = [GATEWAY, LISTENER_SET, NAMESPACE_KIND];
-const ROUTE_KINDS: [&str; 5] = ["GRPCRoute", "HTTPRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
-const DATA_KINDS: [&str; 5] = [
+const NAMESPACE_KIND: &str = "KubernetesNamespace";
+pub(crate) const LISTENER_KINDS: [&str; 3] = [GATEWAY, LISTENER_SET, NAMESPACE_KIND];
+pub(crate) const DATA_KINDS: [&str; 5] = [
     "CABundle",
     "ConfigMapData",
     "IssuerMetadata",
@@ -45,8 +45,6 @@ const DATA_UNIT_BYTES: usize = 1_024;
 type AccountId = (ResourceKey, Arc<str>);
 /// The new charges of some objects. An empty list removes the object from the account.
 type AccountChanges = BTreeMap<AccountId, BTreeMap<ResourceKey, Vec<Charge>>>;
-/// Several keys for each key. No stored value is `None`, which only starts a range.
-pub(crate) type KeyPairs = OrdSet<(ResourceKey, Option<ResourceKey>)>;
 
 /// Why a Gateway does not accept an object. Displayed with the cost, the limit and the fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +56,7 @@ pub struct OverBudget {
 
 impl OverBudget {
     /// Returns whether the requests of the route or ListenerSet must fail instead of reaching another.
-    pub const fn is_closed(&self) -> bool {
+    pub(crate) const fn is_closed(&self) -> bool {
         self.rejection.is_closed
     }
 }
@@ -90,14 +88,14 @@ impl fmt::Display for OverBudget {
 
 /// What an [update](BudgetIndex::update) changed.
 #[derive(Debug, Default)]
-pub struct BudgetChanges {
+pub(crate) struct BudgetChanges {
     /// The objects whose rejection began, changed or ended, each after the key of the Gateway.
-    pub objects: BTreeSet<(ResourceKey, ResourceKey)>,
+    pub(crate) objects: BTreeSet<(ResourceKey, ResourceKey)>,
     /// The Gateways whose [usage](BudgetIndex::usage) changed.
-    pub gateways: BTreeSet<ResourceKey>,
+    pub(crate) gateways: BTreeSet<ResourceKey>,
 }
 
-/// A ListenerSet, or a route that may be on the Gateway of another namespace.
+/// A ListenerSet or route that may be on the Gateway of another namespace.
 #[derive(Debug)]
 struct ChargedObject {
     resource: Arc<Resource>,
@@ -106,94 +104,74 @@ struct ChargedObject {
 }
 
 /// What each namespace costs each Gateway of one control plane. Clones share their memory.
-#[derive(Clone, Debug)]
-pub struct BudgetIndex {
-    /// Has only the [`LISTENER_KINDS`].
-    listeners: ProtectionIndex,
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BudgetIndex {
     data_bytes: OrdMap<ResourceKey, usize>,
     policies: OrdMap<ResourceKey, Arc<PolicyCost>>,
-    policies_by_target: KeyPairs,
+    policies_by_target: MultiMap<ResourceKey, ResourceKey>,
     objects: OrdMap<ResourceKey, Arc<ChargedObject>>,
-    objects_by_input: KeyPairs,
+    objects_by_input: MultiMap<ResourceKey, ResourceKey>,
     accounts: OrdMap<AccountId, Account>,
     /// The accounts that have rejections.
     exceeded: OrdSet<AccountId>,
 }
 
-/// Creates the index of a zone.
-impl Default for BudgetIndex {
-    fn default() -> Self {
-        Self::new(&Mode::Zone(String::new()))
-    }
-}
-
 /// Returns the key that a zone's own object and its copy of a global one have in common.
-pub(crate) fn written_key(key: &ResourceKey) -> ResourceKey {
+fn written_key(key: &ResourceKey) -> ResourceKey {
     let kind = key.kind.as_str();
     ResourceKey::new(kind, "", api::original_name(kind, &key.name))
 }
 
-pub(crate) fn paired_with(pairs: &KeyPairs, key: &ResourceKey) -> Vec<ResourceKey> {
-    let first: (ResourceKey, Option<ResourceKey>) = (key.clone(), None);
-    let found = pairs.range(first..).take_while(|pair| pair.0 == *key);
-    found.filter_map(|pair| pair.1.clone()).collect()
+/// Returns whether a route or ListenerSet names a parent in another namespace. Unless one does, no budget applies.
+pub fn names_foreign_parent(resource: &Resource) -> bool {
+    let parents = parent_refs(resource);
+    let mut namespaces = parents
+        .iter()
+        .filter_map(|parent| parent.namespace.as_deref());
+    namespaces.any(|namespace| *namespace != *SourceMeta::of(resource).name.namespace)
+}
+
+fn parent_refs(resource: &Resource) -> Vec<api::ParentRef> {
+    if resource.key.kind.as_str() == LISTENER_SET {
+        let set = api::ListenerSet::decode(&resource.spec).ok();
+        set.map(|set| set.parent_ref).into_iter().collect()
+    } else if RouteKind::of(&resource.key).is_some() {
+        api::parent_refs(resource)
+    } else {
+        Vec::new()
+    }
+}
+
+/// Returns whether a route or ListenerSet can be on the Gateway of another namespace, also by way of a ListenerSet.
+fn may_charge(resource: &Resource) -> bool {
+    let is_foreign = |namespace: &str| *namespace != *SourceMeta::of(resource).name.namespace;
+    parent_refs(resource).iter().any(|parent| {
+        parent.kind.as_deref() == Some(LISTENER_SET)
+            || parent.namespace.as_deref().is_some_and(is_foreign)
+    })
 }
 
 impl BudgetIndex {
-    /// Creates an empty index for a control plane.
-    pub fn new(mode: &Mode) -> Self {
-        Self {
-            listeners: ProtectionIndex::new(mode),
-            data_bytes: OrdMap::new(),
-            policies: OrdMap::new(),
-            policies_by_target: OrdSet::new(),
-            objects: OrdMap::new(),
-            objects_by_input: OrdSet::new(),
-            accounts: OrdMap::new(),
-            exceeded: OrdSet::new(),
-        }
-    }
-
-    /// Returns the kinds that it reads.
-    pub fn kinds() -> impl Iterator<Item = &'static str> {
-        let policies = api::EDGE_KINDS.into_iter().filter_map(edge::policy_kind);
-        policies
-            .chain(LISTENER_KINDS)
-            .chain(ROUTE_KINDS)
-            .chain(DATA_KINDS)
-            .chain([ACME_CERTIFICATE])
-    }
-
-    /// Returns whether a resource can count toward a budget of its namespace.
-    pub fn may_charge(resource: &Resource) -> bool {
-        let kind = resource.key.kind.as_str();
-        if ROUTE_KINDS.contains(&kind) {
-            return may_have_foreign_gateway(resource);
-        }
-        kind == LISTENER_SET || DATA_KINDS.contains(&kind) || edge::policy_kind(kind).is_some()
-    }
-
-    /// Adds, replaces or removes resources, and ignores those of other [kinds](Self::kinds). No key may
-    /// occur twice.
-    pub fn update(&mut self, changes: &[(ResourceKey, Option<Arc<Resource>>)]) -> BudgetChanges {
-        let mut parents = Vec::new();
-        let mut inputs = BTreeSet::new();
+    /// Adds, replaces or removes resources, of which no key may occur twice. `api_objects` must have them
+    /// already. `parents` are the Gateways and ListenerSets whose attachment rules have changed.
+    pub(crate) fn update(
+        &mut self,
+        changes: &[(ResourceKey, Option<Arc<Resource>>)],
+        parents: BTreeSet<ResourceKey>,
+        api_objects: &ApiObjects,
+    ) -> BudgetChanges {
+        let mut inputs = parents;
         let mut objects = BTreeMap::new();
-        let is_zone = self.listeners.is_zone();
-        for (key, version) in changes {
-            // Each zone answers for its own resources.
-            let resource = version
-                .as_ref()
-                .filter(|resource| is_zone || resource.label(label::ORIGIN) != Some(ORIGIN_ZONE));
+        for (key, resource) in changes {
+            let resource = resource.as_ref();
             let kind = key.kind.as_str();
-            if kind == LISTENER_SET || ROUTE_KINDS.contains(&kind) {
-                let charged = resource.filter(|resource| Self::may_charge(resource));
+            if kind == LISTENER_SET || RouteKind::of(key).is_some() {
+                let charged = resource.filter(|resource| may_charge(resource));
                 if charged.is_some() || self.objects.contains_key(key) {
                     objects.insert(key.clone(), charged.cloned());
                 }
             }
             if LISTENER_KINDS.contains(&kind) {
-                parents.push((key.clone(), resource.cloned()));
                 inputs.insert(key.clone());
             } else if DATA_KINDS.contains(&kind) {
                 let before = self.data_bytes(key);
@@ -208,7 +186,6 @@ impl BudgetIndex {
                 inputs.extend(self.put_policy(key, resource));
             }
         }
-        self.listeners.update(&parents);
         for key in self.with_dependents(inputs) {
             if let Some(object) = self.objects.get(&key) {
                 objects
@@ -218,9 +195,9 @@ impl BudgetIndex {
         }
         let mut accounts = AccountChanges::new();
         for (key, resource) in objects {
-            self.put_object(key, resource, &mut accounts);
+            self.put_object(key, resource, api_objects, &mut accounts);
         }
-        self.update_accounts(accounts)
+        self.update_accounts(accounts, api_objects)
     }
 
     /// Returns the key and the targets of both versions, unless those cost the same.
@@ -229,23 +206,20 @@ impl BudgetIndex {
         key: &ResourceKey,
         resource: Option<&Arc<Resource>>,
     ) -> Vec<ResourceKey> {
-        let new =
-            resource.map(|policy| Arc::new(PolicyCost::new(policy, &self.listeners.meta(policy))));
+        let new = resource.map(|policy| Arc::new(PolicyCost::new(policy, &SourceMeta::of(policy))));
         if self.policies.get(key) == new.as_ref() {
             return Vec::new();
         }
         let mut changed = vec![key.clone()];
         if let Some(old) = self.policies.remove(key) {
             for (target, _) in &old.targets {
-                self.policies_by_target
-                    .remove(&(target.clone(), Some(key.clone())));
+                self.policies_by_target.remove(target.clone(), key.clone());
                 changed.push(target.clone());
             }
         }
         if let Some(new) = new {
             for (target, _) in &new.targets {
-                self.policies_by_target
-                    .insert((target.clone(), Some(key.clone())));
+                self.policies_by_target.insert(target.clone(), key.clone());
                 changed.push(target.clone());
             }
             self.policies.insert(key.clone(), new);
@@ -257,7 +231,7 @@ impl BudgetIndex {
     fn with_dependents(&self, mut keys: BTreeSet<ResourceKey>) -> BTreeSet<ResourceKey> {
         let mut pending: Vec<_> = keys.iter().map(written_key).collect();
         while let Some(input) = pending.pop() {
-            for key in paired_with(&self.objects_by_input, &input) {
+            for key in self.objects_by_input.get(&input).cloned() {
                 if key.kind.as_str() == LISTENER_SET && !keys.contains(&key) {
                     pending.push(written_key(&key));
                 }
@@ -271,12 +245,12 @@ impl BudgetIndex {
         &mut self,
         key: ResourceKey,
         resource: Option<Arc<Resource>>,
+        api_objects: &ApiObjects,
         changes: &mut AccountChanges,
     ) {
         if let Some(old) = self.objects.remove(&key) {
             for input in &old.inputs {
-                self.objects_by_input
-                    .remove(&(input.clone(), Some(key.clone())));
+                self.objects_by_input.remove(input.clone(), key.clone());
             }
             for id in &old.accounts {
                 changes
@@ -293,7 +267,7 @@ impl BudgetIndex {
             inputs,
             by_gateway,
             ..
-        } = ObjectCharges::new(&resource, self);
+        } = ObjectCharges::new(&resource, self, api_objects);
         let mut accounts = Vec::with_capacity(by_gateway.len());
         for (gateway, charges) in by_gateway {
             let id = (gateway, Arc::clone(&meta.name.namespace));
@@ -304,8 +278,7 @@ impl BudgetIndex {
             accounts.push(id);
         }
         for input in &inputs {
-            self.objects_by_input
-                .insert((input.clone(), Some(key.clone())));
+            self.objects_by_input.insert(input.clone(), key.clone());
         }
         let object = ChargedObject {
             resource,
@@ -315,12 +288,19 @@ impl BudgetIndex {
         self.objects.insert(key, Arc::new(object));
     }
 
-    fn update_accounts(&mut self, accounts: AccountChanges) -> BudgetChanges {
+    fn update_accounts(&mut self, accounts: AccountChanges, objects: &ApiObjects) -> BudgetChanges {
         let mut changes = BudgetChanges::default();
         for (id, charges) in accounts {
             let old = self.accounts.remove(&id).unwrap_or_default();
             let mut new = old.clone();
-            new.update(self.limit(&id.0), charges);
+            let gateway = objects.gateways.get(&id.0);
+            new.gateway = gateway
+                .map(|found| found.meta.name.clone())
+                .unwrap_or_default();
+            new.update(
+                gateway.map(|found| found.spec.budget).unwrap_or_default(),
+                charges,
+            );
             for key in old.rejections.keys().chain(new.rejections.keys()) {
                 if old.rejections.get(key) != new.rejections.get(key) {
                     changes.objects.insert((id.0.clone(), key.clone()));
@@ -341,21 +321,9 @@ impl BudgetIndex {
         changes
     }
 
-    fn limit(&self, gateway: &ResourceKey) -> GatewayCost {
-        match self.listeners.parents.get(gateway) {
-            Some(parent) => GatewayCost::limit(&parent.resource.labels),
-            None => GatewayCost::default(),
-        }
-    }
-
-    fn parent_name(&self, key: &ResourceKey) -> Option<NamespacedName> {
-        Some(SourceMeta::of(&self.listeners.parents.get(key)?.resource).name)
-    }
-
     fn policies_of(&self, target: &ResourceKey) -> Vec<&PolicyCost> {
-        let keys = paired_with(&self.policies_by_target, target);
-        keys.iter()
-            .filter_map(|key| self.policies.get(key))
+        let keys = self.policies_by_target.get(target);
+        keys.filter_map(|key| self.policies.get(key))
             .map(Arc::as_ref)
             .collect()
     }
@@ -366,15 +334,20 @@ impl BudgetIndex {
     }
 
     fn rejection_in(&self, id: &AccountId, key: &ResourceKey) -> Option<OverBudget> {
+        let account = self.accounts.get(id)?;
         Some(OverBudget {
-            rejection: *self.accounts.get(id)?.rejections.get(key)?,
-            gateway: self.parent_name(&id.0)?,
+            rejection: *account.rejections.get(key)?,
+            gateway: account.gateway.clone(),
             namespace: Arc::clone(&id.1),
         })
     }
 
     /// Returns why a Gateway does not accept a route or ListenerSet.
-    pub fn rejection(&self, gateway: &NamespacedName, object: &ResourceKey) -> Option<OverBudget> {
+    pub(crate) fn rejection(
+        &self,
+        gateway: &NamespacedName,
+        object: &ResourceKey,
+    ) -> Option<OverBudget> {
         let accounts = self.objects.get(object)?.accounts.iter();
         accounts
             .filter_map(|id| self.rejection_in(id, object))
@@ -382,38 +355,39 @@ impl BudgetIndex {
     }
 
     /// Returns why some Gateway does not accept an edge policy, or the ACMECertificate of a route.
-    pub fn policy_rejection(&self, policy: &ResourceKey) -> Option<OverBudget> {
+    pub(crate) fn policy_rejection(&self, policy: &ResourceKey) -> Option<OverBudget> {
         self.exceeded
             .iter()
             .find_map(|id| self.rejection_in(id, policy))
     }
 
     /// Returns what other namespaces use of a Gateway, or `None` if none has an object there.
-    pub fn usage(&self, gateway: &ResourceKey) -> Option<BudgetUsage> {
+    pub(crate) fn usage(&self, gateway: &ResourceKey) -> Option<BudgetUsage> {
         let first: AccountId = (gateway.clone(), Arc::default());
-        let accounts = self
+        let mut usage = None;
+        for (id, account) in self
             .accounts
             .range(first..)
-            .take_while(|(id, _)| id.0 == *gateway);
-        let used: BTreeMap<_, _> = accounts
-            .map(|(id, account)| (id.1.to_string(), account.used()))
-            .collect();
-        (!used.is_empty()).then(|| BudgetUsage {
-            limit: self.limit(gateway),
-            used,
-        })
+            .take_while(|(id, _)| id.0 == *gateway)
+        {
+            let usage = usage.get_or_insert_with(|| BudgetUsage {
+                limit: account.limit,
+                used: BTreeMap::new(),
+            });
+            usage.used.insert(id.1.to_string(), account.used());
+        }
+        usage
     }
 
-    /// Returns an object that a write would put over a budget, or further over it.
+    /// Returns an object that a write would put over a budget, or further over it. `after` has its `changes`.
     ///
     /// Only the namespaces in which the write stores something count, so that no tenant can block a change of
     /// the Gateway. A write that makes room for a rejected object may displace newer ones.
-    pub fn check_write(
+    pub(crate) fn check_write(
         &self,
+        after: &Self,
         changes: &[(ResourceKey, Option<Arc<Resource>>)],
     ) -> Option<(ResourceKey, OverBudget)> {
-        let mut after = self.clone();
-        after.update(changes);
         let stored = changes
             .iter()
             .filter_map(|(_, resource)| resource.as_deref());

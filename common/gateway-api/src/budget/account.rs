@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use torii_resource::gateway_api::SourceMeta;
 use torii_resource::gateway_api::budget::{BudgetResource, GatewayCost};
+use torii_resource::gateway_api::{NamespacedName, SourceMeta};
+use torii_resource::wildcard::covering;
 use torii_resource::{Resource, ResourceKey, Revision};
 
 use super::LISTENER_SET;
 use super::cost::{BACKEND, HOST};
-use crate::index::covering;
 
 /// What a namespace may use above its budget to keep protected requests closed.
 const RESERVE: GatewayCost = GatewayCost {
@@ -217,7 +217,8 @@ pub(super) struct Rejection {
 /// While all fit, a change takes time in proportion to its own size. Otherwise it adds up the namespace again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Account {
-    limit: GatewayCost,
+    pub(super) gateway: NamespacedName,
+    pub(super) limit: GatewayCost,
     /// By route or ListenerSet.
     charges: OrdMap<ResourceKey, Arc<[Charge]>>,
     /// Of the accepted objects.
