@@ -1,17 +1,13 @@
 //! Decides which hostnames of routes get a certificate. Pure: no I/O, clock or randomness.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::Deserialize;
+use torii_gateway_api::{ParentListener, RouteAttacher};
 use torii_reconcile::BlockedReason;
 use torii_resource::edge::ACMECertificate;
-use torii_resource::gateway_api::acceptance::selects_namespace;
-use torii_resource::gateway_api::{
-    Gateway, KubernetesNamespace, Listener, ListenerSet, NamespaceSelection, NamespacedName,
-    ParentRef, SourceMeta, TLSSecret,
-};
+use torii_resource::gateway_api::{Listener, NamespacedName, ParentRef, TLSSecret};
 use torii_resource::wildcard::best_match;
 use torii_resource::{JsonKind as _, Mode, Resource};
 use torii_store::{ResourceChange, View};
@@ -19,12 +15,9 @@ use torii_store::{ResourceChange, View};
 use super::job::FOR_ROUTES_LABEL;
 use super::reconciler::Certificates;
 use super::renewal::IssuedCertificate;
-use crate::context::{is_own, key_of, own_objects, read};
+use crate::context::{key_of, own_objects, read};
 
 const ROUTES: [&str; 2] = ["HTTPRoute", "GRPCRoute"];
-const GATEWAY: &str = Gateway::DESCRIPTOR.name;
-const LISTENER_SET: &str = ListenerSet::DESCRIPTOR.name;
-const NAMESPACE: &str = KubernetesNamespace::DESCRIPTOR.name;
 /// All routes of a listener share one account, whose orders the CA limits.
 const DEFAULT_MAX_HOSTNAMES: u32 = 100;
 
@@ -42,7 +35,7 @@ impl Route {
     }
 }
 
-/// Returns whether a change to a route, namespace or Secret can change the result of [`certificates`].
+/// Returns whether a change can change the result of [`certificates`].
 pub(super) fn depends_on(change: &ResourceChange) -> bool {
     let kind = change.key.kind.as_str();
     if kind == TLSSecret::DESCRIPTOR.name {
@@ -51,126 +44,9 @@ pub(super) fn depends_on(change: &ResourceChange) -> bool {
             .as_deref()
             .is_some_and(|secret| secret.label(FOR_ROUTES_LABEL).is_none());
     }
-    kind == NAMESPACE
+    RouteAttacher::KINDS.contains(&kind)
         || ROUTES.contains(&kind)
             && change.before.as_deref().map(Route::of) != change.after.as_deref().map(Route::of)
-}
-
-/// A Gateway, or a ListenerSet that its Gateway allows.
-struct Parent {
-    namespace: Arc<str>,
-    gateway: NamespacedName,
-    listeners: Vec<Listener>,
-}
-
-/// The parents that were written at this control plane.
-#[derive(Default)]
-struct Parents {
-    by_name: BTreeMap<(&'static str, NamespacedName), Parent>,
-    namespaces: BTreeMap<String, KubernetesNamespace>,
-}
-
-impl Parents {
-    fn new(view: &View, mode: &Mode) -> Self {
-        let mut parents = Self::default();
-        for (meta, resource) in own_objects(view, mode, &[NAMESPACE]) {
-            if let Ok(spec) = KubernetesNamespace::decode(&resource.spec) {
-                parents.namespaces.insert(meta.name.name.to_string(), spec);
-            }
-        }
-        // A zone's ListenerSet can extend a global Gateway, unless the zone has one with that name.
-        let mut allowed_sets = BTreeMap::new();
-        for resource in view.list(GATEWAY) {
-            let name = SourceMeta::of(resource).name;
-            let spec = Gateway::decode(&resource.spec).unwrap_or_default();
-            let allowed = spec
-                .allowed_listeners
-                .and_then(|allowed| allowed.namespaces);
-            if is_own(mode, resource) {
-                parents.add(GATEWAY, &name, &name, spec.listeners);
-                allowed_sets.insert(name, allowed);
-            } else {
-                allowed_sets.entry(name).or_insert(allowed);
-            }
-        }
-        for (meta, resource) in own_objects(view, mode, &[LISTENER_SET]) {
-            let spec = ListenerSet::decode(&resource.spec).unwrap_or_default();
-            if let Some(("Gateway", gateway)) = spec.parent_ref.target(&meta.name.namespace)
-                && let Some(allowed) = allowed_sets.get(&gateway)
-                && parents.selects(allowed.as_ref(), "None", &gateway.namespace, &meta)
-            {
-                parents.add(LISTENER_SET, &meta.name, &gateway, spec.listeners);
-            }
-        }
-        parents
-    }
-
-    fn add(
-        &mut self,
-        kind: &'static str,
-        name: &NamespacedName,
-        gateway: &NamespacedName,
-        listeners: Vec<Listener>,
-    ) {
-        let parent = Parent {
-            namespace: name.namespace.clone(),
-            gateway: gateway.clone(),
-            listeners,
-        };
-        self.by_name.insert((kind, name.clone()), parent);
-    }
-
-    fn selects(
-        &self,
-        selection: Option<&NamespaceSelection>,
-        default: &str,
-        owner: &str,
-        candidate: &SourceMeta,
-    ) -> bool {
-        let namespace = &*candidate.name.namespace;
-        selects_namespace(selection, default, owner, namespace, || {
-            self.namespaces.get(namespace)
-        })
-    }
-
-    fn find(&self, reference: &ParentRef, namespace: &str) -> Option<&Parent> {
-        match reference.target(namespace)? {
-            ("Gateway", name) => self.by_name.get(&(GATEWAY, name)),
-            ("ListenerSet", name) => self.by_name.get(&(LISTENER_SET, name)),
-            _ => None,
-        }
-    }
-
-    /// Returns the HTTPS listeners with a wildcard that a route refers to, and that allow it.
-    fn listeners_of(&self, meta: &SourceMeta, route: &Route) -> Vec<(&Parent, &Listener)> {
-        let mut found = Vec::new();
-        for reference in &route.parent_refs {
-            let Some(parent) = self.find(reference, &meta.name.namespace) else {
-                continue;
-            };
-            for listener in &parent.listeners {
-                let allowed = listener.allowed_routes.as_ref();
-                let kinds = allowed.map_or(&[][..], |allowed| &allowed.kinds);
-                let namespaces = allowed.and_then(|allowed| allowed.namespaces.as_ref());
-                if listener.protocol == "HTTPS"
-                    && hostname_of(listener).starts_with('*')
-                    && reference
-                        .section_name
-                        .as_ref()
-                        .is_none_or(|name| *name == listener.name)
-                    && reference.port.is_none_or(|port| port == listener.port)
-                    && (kinds.is_empty()
-                        || kinds
-                            .iter()
-                            .any(|allowed| allowed.kind == meta.key.kind.as_str()))
-                    && self.selects(namespaces, "Same", &parent.namespace, meta)
-                {
-                    found.push((parent, listener));
-                }
-            }
-        }
-        found
-    }
 }
 
 fn hostname_of(listener: &Listener) -> &str {
@@ -219,27 +95,34 @@ pub(super) fn certificates(
     templates: &Certificates,
     blocked: &mut Vec<BlockedReason>,
 ) -> Certificates {
-    let parents = Parents::new(view, mode);
+    let parents = RouteAttacher::KINDS.iter().flat_map(|kind| view.list(kind));
+    let attacher = RouteAttacher::new(parents.map(|resource| &**resource));
+    // Each control plane orders for the listeners that were written there.
+    let is_local =
+        |listener: &ParentListener<'_>| *mode == Mode::Global || !listener.owner.is_global;
     let mut ports: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-    for parent in parents.by_name.values() {
-        for listener in &parent.listeners {
-            ports
-                .entry((&parent.gateway, listener.port))
-                .or_default()
-                .insert(hostname_of(listener));
-        }
+    for listener in attacher.listeners().into_iter().filter(is_local) {
+        ports
+            .entry((listener.gateway, listener.spec.port))
+            .or_default()
+            .insert(hostname_of(listener.spec));
     }
     let mut found = Certificates::new();
     let mut counts = BTreeMap::<_, u32>::new();
     for (meta, resource) in own_objects(view, mode, &ROUTES) {
         let route = Route::of(resource);
         let namespace = &meta.name.namespace;
-        for (parent, listener) in parents.listeners_of(&meta, &route) {
-            let Some(secret) = template_of(listener, &parent.namespace, templates) else {
+        for parent in attacher.listeners_of(resource).into_iter().filter(is_local) {
+            let listener = parent.spec;
+            if listener.protocol != "HTTPS" || !hostname_of(listener).starts_with('*') {
+                continue;
+            }
+            let Some(secret) = template_of(listener, &parent.owner.name.namespace, templates)
+            else {
                 continue;
             };
             let (template, labels) = &templates[&secret];
-            let on_same_port = &ports[&(&parent.gateway, listener.port)];
+            let on_same_port = &ports[&(parent.gateway, listener.port)];
             let limit = template
                 .max_hostnames_per_namespace
                 .unwrap_or(DEFAULT_MAX_HOSTNAMES);
@@ -250,7 +133,8 @@ pub(super) fn certificates(
                 let Some(spec) = template.for_route(hostname) else {
                     continue;
                 };
-                let name = NamespacedName::new(&parent.namespace, &spec.written_secret());
+                let name =
+                    NamespacedName::new(&parent.owner.name.namespace, &spec.written_secret());
                 if found.contains_key(&name)
                     || best_match(hostname, on_same_port) != Some(hostname_of(listener))
                 {
@@ -263,7 +147,7 @@ pub(super) fn certificates(
                 {
                     continue;
                 }
-                if *count >= limit && *namespace != parent.namespace {
+                if *count >= limit && *namespace != parent.owner.name.namespace {
                     let reason = format!(
                         "spec.hostnames: {hostname} gets no certificate, because namespace {namespace} has {limit}: raise maxHostnamesPerNamespace in an ACMECertificate for Secret {secret}"
                     );
