@@ -247,7 +247,8 @@ impl Store {
     /// - [`Error::Unknown`]: the write may have been committed, or may still be.
     /// - [`Error::Stopped`]: this node no longer serves requests.
     pub async fn propose(&self, proposal: Proposal) -> Result<Committed, Error> {
-        self.commit(Task::Propose(proposal), None).await
+        let task = Task::propose(proposal, self.view().cluster_version());
+        self.commit(task, None).await
     }
 
     /// Like [`Store::propose`], but idempotent. If a write with this key was already committed,
@@ -264,8 +265,8 @@ impl Store {
         key: &IdempotencyKey,
         proposal: Proposal,
     ) -> Result<Committed, Error> {
-        self.commit(Task::Propose(proposal), Some(key.clone()))
-            .await
+        let task = Task::propose(proposal, self.view().cluster_version());
+        self.commit(task, Some(key.clone())).await
     }
 
     async fn commit(&self, task: Task, key: Option<IdempotencyKey>) -> Result<Committed, Error> {

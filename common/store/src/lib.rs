@@ -75,6 +75,7 @@ pub use handle::{KeyRotationError, PeerService, Restore, Store, UnreachableVoter
 pub use state::View;
 pub use state::command::{
     AdminOperation, Change, Committed, IdempotencyKey, KeyPrecondition, Op, Outcome, Proposal,
+    UnchangedKinds,
 };
 pub use state::digest::Digest;
 pub use version::{ClusterVersion, NewerFormat};

@@ -25,6 +25,8 @@ pub enum ClusterVersion {
     V3,
     /// Adds signals, ceilings, skipped zones and changed secrets to the records of rollouts.
     V4,
+    /// Adds the entry that requires whole kinds to be unchanged.
+    V5,
 }
 
 impl ClusterVersion {
@@ -34,7 +36,7 @@ impl ClusterVersion {
         if failpoint::is_enabled("cluster-version-1") {
             Self::V1
         } else {
-            Self::V4
+            Self::V5
         }
     }
 

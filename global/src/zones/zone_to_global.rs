@@ -41,7 +41,7 @@ pub(super) async fn serve(
     status_tx: oneshot::Sender<Status>,
 ) {
     let streaming = receive(&zones, &client, seed, responses, queue);
-    let status = run_until_closed(&zones, &client, &registration, streaming).await;
+    let status = Box::pin(run_until_closed(&zones, &client, &registration, streaming)).await;
     tracing::info!(zone = %client.zone, reason = status.message(), "zone-to-global stream closed");
     // The client may have disconnected already.
     let _ = status_tx.send(status);

@@ -124,6 +124,7 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
                 .collect(),
             metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
             by: id.key().to_string(),
+            unchanged: None,
         }
     })
 }

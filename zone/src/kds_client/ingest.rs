@@ -282,12 +282,17 @@ pub(super) async fn persist(
     check: Arc<Mutex<StoreCheck>>,
 ) -> Result<(), String> {
     let started = Instant::now();
+    let protection = &kds.queries.planner.protection;
+    // All writes of a zone run on its leader, so the queue orders them.
+    let kinds = transaction.types.keys().map(|kind| kind.as_str()).collect();
+    let turn = protection.wait_for_turn(&kds.store.view(), &kinds).await;
     let stored = kds.store.update("global control plane", |view| {
-        let plan = plan_ingest(view, &transaction, &kds.queries.planner.protection);
+        let plan = plan_ingest(view, &transaction, protection);
         (plan.proposals, (plan.rejected, plan.stored_checkpoint))
     });
     let (revision, (rejected, stored_checkpoint)) =
         stored.await.map_err(|error| error.to_string())?;
+    drop(turn);
     let fence = stored_checkpoint
         .is_some()
         .then(|| transaction.fence_state.clone());

@@ -128,6 +128,7 @@ fn update_dataplane(
         }],
         metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),
         by: format!("dataplane {id}"),
+        unchanged: None,
     })
 }
 

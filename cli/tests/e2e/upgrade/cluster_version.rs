@@ -50,7 +50,7 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     for index in [0, 1] {
         upgrade_node(&local, index).await;
     }
-    finalize(&local, "version 4 is not supported by global-3").await;
+    finalize(&local, "version 5 is not supported by global-3").await;
     local.global(2).unwrap().stop().await;
     finalize(&local, "failed to read the version of node global-3").await;
     upgrade_node(&local, 2).await;
@@ -69,10 +69,10 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     let route = route_with_header("x-change", "staged");
     let refusal = local.torii(&start, &route).await.unwrap_err();
     assert_contains(&refusal.to_string(), "finalize-upgrade");
-    finalize(&local, "the cluster is at version 4").await;
+    finalize(&local, "the cluster is at version 5").await;
     local.torii(&start, &route).await.unwrap();
     let audit = local.torii(&["audit"], "").await.unwrap();
-    assert_contains(&audit, "ClusterVersion 4");
+    assert_contains(&audit, "ClusterVersion 5");
 
     // A member that is rolled back too late keeps its data.
     let member = local.global(2).unwrap();

@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessVerb, Principal, Target};
 use torii_protection::overlap::wildcard_advice;
-use torii_protection::{LossCause, ROUTE_KINDS, ResolvedWrite, WriteContext, decide};
+use torii_protection::{
+    LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, ResolvedWrite, WriteContext, decide,
+};
 use torii_resource::edge::OnUnprotected;
 use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
 use torii_resource::{Resource, ResourceKey};
-use torii_store::{Change, Op, Proposal, View};
+use torii_store::{Change, Op, Proposal, UnchangedKinds, View};
 
 use crate::api::Api;
 use crate::resources::batch::truncate_list;
@@ -34,7 +36,8 @@ pub(crate) enum Delivery {
     Staged,
 }
 
-/// Adds the closed requests to a proposal. Returns what it removes, and names only what the caller may read.
+/// Adds the closed requests to a proposal, and the condition that what it was compared with has not changed.
+/// Returns what it removes, and names only what the caller may read.
 ///
 /// # Errors
 /// Returns 409 if the write exceeds a budget.
@@ -59,6 +62,15 @@ pub(crate) fn review(
     let is_forwarded = can_close && permissions.is_admin();
 
     let write = api.protection.read(view, &proposal.changes);
+    if write.changes_routing {
+        // Without restrictions, only a new one can make this write matter.
+        let kinds = ProtectionIndex::routing_kinds()
+            .filter(|kind| write.has_restrictions || RESTRICTION_KINDS.contains(kind));
+        proposal.unchanged = Some(UnchangedKinds {
+            kinds: kinds.map(str::to_owned).collect(),
+            since: view.revision(),
+        });
+    }
     let checks_restrictions = write.changes_routing && write.has_restrictions;
     // Only a stored object gets a status, so the zone reports the budgets of those.
     let checks_budgets = write.has_shared_gateway && !is_forwarded;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use tokio::time::Instant;
 use torii_auth::{AccessPolicy, Principal};
 use torii_protection::ROUTE_KINDS;
 use torii_resource::edge::OnUnprotected;
@@ -253,9 +254,13 @@ pub(crate) async fn commit_all(
             "earlier writes of routes and policies have not finished; nothing was changed",
         )
     })?;
-    for attempt in 0..MAX_ATTEMPTS {
+    let deadline = Instant::now() + MAX_QUEUE_TIME;
+    let mut max_attempts = MAX_ATTEMPTS;
+    let mut attempts = 0;
+    while attempts < max_attempts {
+        attempts += 1;
         let use_latest =
-            attempt > 0 || turn.is_some() || pruning.is_some() || needs_latest_state(intents);
+            attempts > 1 || turn.is_some() || pruning.is_some() || needs_latest_state(intents);
         let view = if use_latest {
             api.store.linearizable().await.map_err(read_error)?
         } else {
@@ -328,6 +333,10 @@ pub(crate) async fn commit_all(
                     return Err(
                         Problem::stale(&key, Some(found.0).filter(|found| *found > 0)).into(),
                     );
+                }
+                // Each other node has one such write at a time, so this is still the wait for a turn.
+                if conflicting.is_none() && turn.is_some() && Instant::now() < deadline {
+                    max_attempts += 1;
                 }
             }
             Err(StoreError::Rejected(reason)) if pruning.is_some() => {
@@ -417,10 +426,9 @@ pub(crate) fn write_context<'a>(
     }
 }
 
-/// Returns whether the intents must be planned against the latest state, because their validation
-/// reads resources that the proposal's preconditions do not cover. This applies to deletes, the
-/// mutually exclusive ExternalService and RateLimit, user token keys, roles and bindings, edge policies
-/// and their data, and zone-scoped resources.
+/// Returns whether the intents must be planned against the latest state, because their validation reads
+/// resources that the proposal's preconditions do not cover: deletes, the mutually exclusive ExternalService and
+/// RateLimit, user token keys, roles and bindings, edge policies and their data, and zone-scoped resources.
 fn needs_latest_state(intents: &[WriteIntent]) -> bool {
     let exclusive = [ExternalService::DESCRIPTOR.name, RateLimit::DESCRIPTOR.name];
     let is_scoped = |op: &WriteOp| match op {

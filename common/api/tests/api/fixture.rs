@@ -109,6 +109,19 @@ impl Fixture {
         fixture
     }
 
+    /// Returns another node of a global control plane. It shares only the store.
+    pub(crate) fn other_node(&self) -> Self {
+        let store = self.api.store.clone();
+        let keys = TokenKeys::new(&store);
+        let server_info = ServerInfo::for_current_process("other-host");
+        let api = Api::new(store, Mode::Global, keys, server_info).without_tls();
+        Self {
+            router: router(api.clone()),
+            api,
+            _dir: tempfile::tempdir().unwrap(),
+        }
+    }
+
     /// Adds mode-specific routes.
     pub(crate) fn with_routes(mut self, extra: Routes) -> Self {
         self.router = router_with(self.api.clone(), extra);

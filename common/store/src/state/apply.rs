@@ -14,6 +14,7 @@ use crate::error::Error;
 use crate::state::audit::{AuditEntry, AuditRecord};
 use crate::state::command::{
     AdminOperation, Change, Committed, KeyPrecondition, LogCommand, Op, Outcome, Proposal, Task,
+    UnchangedKinds,
 };
 use crate::state::digest::Digest;
 use crate::state::{State, View};
@@ -48,7 +49,10 @@ pub(crate) enum Effect {
 /// invalid. The state is then unchanged.
 pub(crate) fn apply(state: &mut State, command: &LogCommand) -> Result<AppliedCommand, Error> {
     match &command.task {
-        Task::Propose(proposal) => propose(state, command, proposal),
+        Task::Propose(proposal) => propose(state, command, proposal, None),
+        Task::ProposeIfUnchanged(proposal, unchanged) => {
+            propose(state, command, proposal, Some(unchanged))
+        }
         Task::Restore(step) => restore::apply(state, command, step),
         // Probably a typo, and it would discard all history.
         Task::AuditedCompact(before, _) if *before > state.revision => {
@@ -178,6 +182,7 @@ fn propose(
     state: &mut State,
     command: &LogCommand,
     proposal: &Proposal,
+    unchanged: Option<&UnchangedKinds>,
 ) -> Result<AppliedCommand, Error> {
     if let Some(idempotency_key) = &command.idempotency_key
         && let Some(committed) = state.idempotency_cache.find(idempotency_key)?
@@ -188,6 +193,9 @@ fn propose(
         });
     }
     let existing = check_preconditions(state, proposal)?;
+    if let Some(unchanged) = unchanged {
+        check_unchanged(state, unchanged)?;
+    }
     // Nothing below can fail.
     let stamp = Stamp {
         revision: state.revision.next(),
@@ -239,6 +247,33 @@ fn propose(
         state.idempotency_cache.insert(idempotency_key, &committed);
     }
     Ok(AppliedCommand { effect, committed })
+}
+
+/// Reads the audit log, which has one record for each revision and is the same on all nodes.
+fn check_unchanged(state: &State, unchanged: &UnchangedKinds) -> Result<(), Error> {
+    let mut checked = state.revision;
+    for record in state.audit_log.records().rev() {
+        // A restore has no changes, and may have replaced anything.
+        if record.revision <= unchanged.since || record.changes.is_empty() {
+            break;
+        }
+        let mut keys = record.changes.iter().map(|change| &change.key);
+        if let Some(key) = keys.find(|key| unchanged.kinds.contains(key.kind.as_str())) {
+            return Err(Error::Conflict {
+                key: key.clone(),
+                found: record.revision,
+            });
+        }
+        checked = Revision(record.revision.0 - 1);
+    }
+    if checked == unchanged.since {
+        return Ok(());
+    }
+    let kind = unchanged.kinds.first().map_or("", String::as_str);
+    Err(Error::Conflict {
+        key: ResourceKey::new(kind, "", ""),
+        found: checked,
+    })
 }
 
 /// Checks all preconditions against the state before the command. Returns the current resource, if
@@ -357,3 +392,5 @@ pub(super) fn update_metadata(
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod unchanged_tests;

@@ -1,6 +1,6 @@
 //! Write proposals, their results, and the commands stored in the Raft log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -61,6 +61,19 @@ pub struct Proposal {
     pub metadata: BTreeMap<String, Option<Bytes>>,
     /// Actor recorded in the audit log. Empty for the control plane itself.
     pub by: String,
+    /// A precondition on whole kinds. A store below [`ClusterVersion::V5`] does not check it.
+    #[serde(skip)]
+    pub unchanged: Option<UnchangedKinds>,
+}
+
+/// Requires that no resource of some kinds was created, changed or deleted after a revision. Otherwise the
+/// proposal fails with [`Error::Conflict`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnchangedKinds {
+    /// The names of the kinds.
+    pub kinds: BTreeSet<String>,
+    /// The revision of the view that the proposal was planned on.
+    pub since: Revision,
 }
 
 /// Result of a committed proposal, which is durable on a quorum and applied on the responding node.
@@ -109,9 +122,21 @@ pub(crate) enum Task {
     },
     /// Discards the staged parts of the restore with this ID.
     DiscardRestore(u64),
+    /// Like [`Self::Propose`], with the proposal's precondition on kinds.
+    ProposeIfUnchanged(Proposal, UnchangedKinds),
 }
 
 impl Task {
+    /// Returns the task that commits a proposal in a cluster of this version.
+    pub(crate) fn propose(mut proposal: Proposal, version: ClusterVersion) -> Self {
+        match proposal.unchanged.take() {
+            Some(unchanged) if version >= ClusterVersion::V5 => {
+                Self::ProposeIfUnchanged(proposal, unchanged)
+            }
+            _ => Self::Propose(proposal),
+        }
+    }
+
     /// Returns the cluster version from which this task may be written to the log.
     pub(crate) fn required_version(&self) -> ClusterVersion {
         match self {
@@ -123,6 +148,7 @@ impl Task {
             // Its proposer checks the members instead.
             | Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::DiscardRestore(_) => ClusterVersion::V2,
+            Self::ProposeIfUnchanged(..) => ClusterVersion::V5,
         }
     }
 }

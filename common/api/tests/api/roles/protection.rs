@@ -168,9 +168,22 @@ async fn write_that_uncovers_requests_is_refused() {
 
 #[tokio::test]
 async fn concurrent_writes_cannot_together_uncover_requests() {
-    for kind in KINDS {
+    for (kind, is_same_node) in KINDS
+        .into_iter()
+        .flat_map(|kind| [(kind, true), (kind, false)])
+    {
         let fixture = protected(kind).await;
+        let other_node = fixture.other_node();
+        // Below that version, only the queue of each node orders the writes.
+        if !is_same_node {
+            let raised = fixture
+                .api
+                .store
+                .raise_cluster_version(ClusterVersion::V5, None);
+            raised.await.unwrap();
+        }
         let admin = User::admin(&fixture);
+        let other = User::admin(if is_same_node { &fixture } else { &other_node });
         let both =
             policy(kind, "admin").replace("}], ", &format!("}}, {{kind: {kind}, name: copy}}], "));
         admin
@@ -179,7 +192,7 @@ async fn concurrent_writes_cannot_together_uncover_requests() {
         let [first, second] = ["admin", "copy"].map(|name| route(kind, name, "/other"));
         let (first, second) = tokio::join!(
             admin.call("PUT", "/torii/resources", Some(&first)),
-            admin.call("PUT", "/torii/resources", Some(&second)),
+            other.call("PUT", "/torii/resources", Some(&second)),
         );
         let mut statuses = [first.status.as_u16(), second.status.as_u16()];
         statuses.sort_unstable();
