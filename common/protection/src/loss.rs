@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use torii_resource::ResourceKey;
-use torii_resource::edge::{MatchKind, Requests};
+use torii_resource::edge::{BackendName, MatchKind, Requests};
 use torii_resource::http_match::PathMatch;
 
 use crate::index::ProtectionIndex;
@@ -78,6 +78,7 @@ impl fmt::Display for Loss {
 pub(crate) struct LostMatch {
     pub(crate) policy: ResourceKey,
     pub(crate) requests: Requests,
+    pub(crate) backends: BTreeSet<BackendName>,
     pub(crate) awaits_target: bool,
 }
 
@@ -165,6 +166,7 @@ impl Search<'_> {
                     found.lost.push(LostMatch {
                         policy: policy.key().clone(),
                         requests,
+                        backends: old.rule.backends.all.clone(),
                         awaits_target,
                     });
                 }
@@ -319,6 +321,7 @@ impl Search<'_> {
                 found.lost.push(LostMatch {
                     policy: policy.key().clone(),
                     requests: old.requests.clone(),
+                    backends: old.rule.backends.all.clone(),
                     awaits_target: false,
                 });
                 continue;
@@ -428,6 +431,7 @@ impl Search<'_> {
                 found.lost.push(LostMatch {
                     policy: policy.key().clone(),
                     requests: requests.clone(),
+                    backends: new.rule.backends.all.clone(),
                     awaits_target: false,
                 });
             } else {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_resource::ResourceKey;
-use torii_resource::edge::{GatewayPort, Requests};
+use torii_resource::edge::{GatewayPort, Requests, RetainedMatch};
 use torii_resource::gateway_api::original_name;
 use torii_resource::tags::Tags;
 
@@ -130,13 +130,16 @@ impl Search<'_> {
                 continue;
             };
             for entry in &retained.matches {
+                let moved = RetainedMatch {
+                    requests: on_port(&entry.requests, &new.port),
+                    ..entry.clone()
+                };
                 if entry.requests.port == *port
                     && entry
                         .closed_on
                         .as_ref()
                         .is_some_and(|gateway| *gateway != new.gateway)
-                    && let Served::Weaker { by, requests, .. } =
-                        self.served(&on_port(&entry.requests, &new.port), policy)?
+                    && let Served::Weaker { by, requests, .. } = self.served(&moved, policy)?
                 {
                     losses.insert(Loss::new(LossCause::Takeover, policy, &requests, by));
                 }

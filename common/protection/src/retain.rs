@@ -259,7 +259,7 @@ impl<'a> Search<'a> {
         decision: &mut Decision,
     ) {
         for entry in stored.iter().filter(|entry| entry.closed_on.is_some()) {
-            if let Ok(Served::Weaker { by, requests, .. }) = self.served(&entry.requests, policy) {
+            if let Ok(Served::Weaker { by, requests, .. }) = self.served(entry, policy) {
                 decision
                     .losses
                     .insert(Loss::new(LossCause::PolicyChange, policy, &requests, by));
@@ -347,12 +347,14 @@ impl<'a> Search<'a> {
         let kept = candidates.len();
         for LostMatch {
             requests,
+            backends,
             awaits_target,
             ..
         } in lost
         {
             candidates.extend(self.on_current_ports(RetainedMatch {
                 requests,
+                backends,
                 closed_on: None,
                 since: context.now,
                 awaits_target,
@@ -366,7 +368,7 @@ impl<'a> Search<'a> {
             if !seen.insert(serde_json::to_string(&entry.requests).unwrap_or_default()) {
                 continue;
             }
-            match self.served(&entry.requests, policy) {
+            match self.served(&entry, policy) {
                 Ok(Served::WithPolicy) => continue,
                 Ok(Served::NotAll) => {
                     unserved += 1;
@@ -417,9 +419,10 @@ impl<'a> Search<'a> {
 
     pub(crate) fn served(
         &self,
-        requests: &Requests,
+        entry: &RetainedMatch,
         policy: &Restriction,
     ) -> Result<Served<'a>, TooComplex> {
+        let requests = &entry.requests;
         // The global control plane has decided on what involves only its own resources.
         let is_decided = |is_global: bool| is_global && policy.meta.is_global;
         if requests.kind == MatchKind::Listener {
@@ -451,6 +454,10 @@ impl<'a> Search<'a> {
                     .restrictions(self.after, other)?
                     .iter()
                     .any(|applied| applied.is_like(policy))
+                // A broader route to other backends serves a site of its own. One with the same path may
+                // be the successor of the match.
+                && (other.rule.backends.may_share(&entry.backends)
+                    || !self.is_narrower(requests, &other.requests)?)
                 && let Some(shared) = self.taken(requests, None, other)?
             {
                 return Ok(Served::Weaker {

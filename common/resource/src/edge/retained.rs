@@ -1,5 +1,6 @@
 //! The requests that a restriction has covered, and that no weaker route may take (decision 050).
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -74,6 +75,9 @@ impl JsonKind for RetainedMatches {
 pub struct RetainedMatch {
     /// What it covered.
     pub requests: Requests,
+    /// Where they went. Empty if that is not known.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub backends: BTreeSet<BackendName>,
     /// The Gateway or MeshGateway that must close the requests. `None` while no route serves them.
     pub closed_on: Option<ResourceKey>,
     /// Since when no route serves them, in Unix seconds.

@@ -1,7 +1,7 @@
 //! Changes that need no confirmation, beside similar ones that do.
 
 use serde_json::json;
-use torii_protection::LossCause::{PolicyChange, Takeover};
+use torii_protection::LossCause::{Fallthrough, PolicyChange, Takeover};
 
 use crate::precedence::{prefix, route};
 use crate::zone::Zone;
@@ -109,4 +109,29 @@ fn rule_is_judged_when_the_policy_of_its_filter_arrives() {
     zone.expect("a.com/admin/x 500");
     let policy = "{type: CompressionPolicy, name: gzip.ns, spec: {encodings: [gzip]}}";
     assert_eq!(causes(&zone.write(policy)), [Takeover]);
+}
+
+#[test]
+fn retired_path_may_fall_to_a_site_with_other_backends() {
+    let api = |name: &str, path: &str, backend: &str| {
+        let backends = json!([{"name": backend, "port": 80}]);
+        route(
+            name,
+            &["a.com"],
+            json!({"matches": prefix(path), "backendRefs": backends}),
+        )
+    };
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&format!(
+        "route app a.com /; {}; policy staff v1",
+        api("v1", "/api/v1", "api")
+    ));
+    assert_eq!(causes(&zone.write("-route v1")), []);
+    zone.expect("a.com/api/v1 200");
+    // While the policy lacks its target, no later route gets the requests to that backend or path.
+    for change in [api("app", "/", "api"), api("new", "/api/v1", "next")] {
+        let mut zone = zone.clone();
+        assert_eq!(causes(&zone.write(&change)), [Fallthrough], "{change}");
+        zone.expect("a.com/api/v1 500");
+    }
 }
