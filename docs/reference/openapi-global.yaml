@@ -148,6 +148,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -214,6 +215,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -336,6 +338,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -402,6 +405,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -522,6 +526,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -587,6 +592,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -706,6 +712,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -771,6 +778,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -890,6 +898,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -955,6 +964,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1075,6 +1085,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1119,6 +1130,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1229,6 +1241,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1294,6 +1307,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1413,6 +1427,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1478,6 +1493,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1598,6 +1614,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1642,6 +1659,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1752,6 +1770,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1817,6 +1836,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1936,6 +1956,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2001,6 +2022,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2120,6 +2142,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2185,6 +2208,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2342,6 +2366,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2407,6 +2432,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2526,6 +2552,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2591,6 +2618,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2731,6 +2759,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2796,6 +2825,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2915,6 +2945,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2980,6 +3011,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3211,6 +3243,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3276,6 +3309,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3471,6 +3505,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3536,6 +3571,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3655,6 +3691,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3720,6 +3757,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3841,6 +3879,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3907,6 +3946,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4027,6 +4067,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4092,6 +4133,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4211,6 +4253,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4276,6 +4319,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4395,6 +4439,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4460,6 +4505,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4617,6 +4663,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4682,6 +4729,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4801,6 +4849,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4866,6 +4915,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4985,6 +5035,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5050,6 +5101,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5170,6 +5222,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5214,6 +5267,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5324,6 +5378,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5389,6 +5444,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5509,6 +5565,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5553,6 +5610,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5663,6 +5721,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5728,6 +5787,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -6017,6 +6077,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6083,6 +6144,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -6313,6 +6375,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6358,6 +6421,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6825,6 +6889,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6891,6 +6956,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7013,6 +7079,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7079,6 +7146,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7201,6 +7269,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7267,6 +7336,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7389,6 +7459,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7455,6 +7526,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7577,6 +7649,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7643,6 +7716,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7765,6 +7839,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7831,6 +7906,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7953,6 +8029,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8019,6 +8096,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8141,6 +8219,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8207,6 +8286,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8329,6 +8409,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8395,6 +8476,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8548,6 +8630,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8614,6 +8697,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8736,6 +8820,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8802,6 +8887,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8924,6 +9010,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8990,6 +9077,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9112,6 +9200,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9178,6 +9267,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9300,6 +9390,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9366,6 +9457,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9488,6 +9580,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9554,6 +9647,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9676,6 +9770,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9742,6 +9837,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9864,6 +9960,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9930,6 +10027,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10052,6 +10150,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10118,6 +10217,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10240,6 +10340,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10306,6 +10407,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10428,6 +10530,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10494,6 +10597,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10617,6 +10721,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10662,6 +10767,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -10775,6 +10881,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10841,6 +10948,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10963,6 +11071,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11029,6 +11138,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11151,6 +11261,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11217,6 +11328,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11339,6 +11451,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11405,6 +11518,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11527,6 +11641,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11593,6 +11708,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11715,6 +11831,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11781,6 +11898,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11904,6 +12022,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11949,6 +12068,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12062,6 +12182,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12128,6 +12249,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -12250,6 +12372,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12316,6 +12439,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -12438,6 +12562,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12504,6 +12629,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -12626,6 +12752,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12692,6 +12819,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -12875,6 +13003,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12941,6 +13070,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13063,6 +13193,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13129,6 +13260,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13251,6 +13383,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13317,6 +13450,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13439,6 +13573,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13505,6 +13640,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13627,6 +13763,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13693,6 +13830,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13815,6 +13953,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13881,6 +14020,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -14004,6 +14144,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -14049,6 +14190,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -14232,6 +14374,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -14297,6 +14440,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15290,6 +15434,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15355,6 +15500,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15550,6 +15696,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15615,6 +15762,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15734,6 +15882,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15799,6 +15948,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15919,6 +16069,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15963,6 +16114,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -16111,6 +16263,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16176,6 +16329,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16362,6 +16516,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16427,6 +16582,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16546,6 +16702,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16611,6 +16768,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16768,6 +16926,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16833,6 +16992,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16952,6 +17112,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -17017,6 +17178,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -17492,9 +17654,9 @@ paths:
       tags:
       - Changes
       summary: Warns about the problems that deleting these resources together would cause.
-      description: >-
-        Nothing is written. The caller must be allowed to read the resources, which
-        need not exist.
+      description: |-
+        Nothing is written. The caller must be allowed to read the resources, which need not exist.
+        With `Torii-Unprotected: review`, it only answers 409 if the delete would open protected requests.
       operationId: previewDelete
       requestBody:
         content:
@@ -17517,6 +17679,8 @@ paths:
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
         "413":
           $ref: "#/components/responses/ContentTooLarge"
         "415":
@@ -18539,6 +18703,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -19483,6 +19648,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The outcome for each resource.
@@ -20028,6 +20194,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20093,6 +20260,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -20312,6 +20480,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20357,6 +20526,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -20492,6 +20662,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20536,6 +20707,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -20921,6 +21093,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20965,6 +21138,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -21356,6 +21530,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -21421,6 +21596,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -21905,6 +22081,15 @@ components:
       schema:
         type: string
         pattern: ^\*$
+    Torii-Confirm:
+      name: Torii-Confirm
+      in: header
+      description: |-
+        The losses that the caller accepts, as `POLICY[:PATH],...`. A refusal has the value. The audit log
+        records it.
+      required: false
+      schema:
+        type: string
     Torii-Emergency:
       name: Torii-Emergency
       in: header
@@ -21919,7 +22104,8 @@ components:
       in: header
       description: |-
         What to do if requests would lose a restriction as a side effect: `refuse` the write (the default),
-        `close` those requests, or `allow` it. The audit log records the choice.
+        or `close` those requests where that is possible. With `close` an admin's write is never refused, and
+        with `review` it is. `warn` makes a dry run list the losses. The audit log records the choice.
       required: false
       schema:
         type: string

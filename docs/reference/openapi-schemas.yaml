@@ -2555,6 +2555,7 @@ components:
           default:
             deliberate: []
             sideEffects: []
+            confirmation: ""
         problems:
           type: array
           items:
@@ -3176,8 +3177,16 @@ components:
           type: array
           items:
             type: string
-          description: "The rest. A write is refused for these, unless it has the header `Torii-Unprotected: allow`."
+          description: >-
+            The rest. A write is refused for these, unless its header `Torii-Confirm` names
+            them.
           default: []
+        confirmation:
+          type: string
+          description: >-
+            The value that this header needs. Empty if the request has confirmed all of
+            them.
+          default: ""
     Replay:
       type: object
       description: |-

@@ -149,6 +149,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -194,6 +195,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -308,6 +310,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -353,6 +356,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -465,6 +469,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -509,6 +514,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -620,6 +626,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -664,6 +671,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -774,6 +782,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -839,6 +848,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -959,6 +969,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1003,6 +1014,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -1113,6 +1125,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1178,6 +1191,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1297,6 +1311,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1362,6 +1377,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1481,6 +1497,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1546,6 +1563,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1665,6 +1683,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1730,6 +1749,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -1849,6 +1869,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -1914,6 +1935,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2033,6 +2055,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2098,6 +2121,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2255,6 +2279,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2320,6 +2345,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2439,6 +2465,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2504,6 +2531,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2644,6 +2672,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2709,6 +2738,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -2828,6 +2858,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -2893,6 +2924,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3124,6 +3156,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3189,6 +3222,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3384,6 +3418,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3449,6 +3484,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3568,6 +3604,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3633,6 +3670,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3754,6 +3792,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -3820,6 +3859,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -3940,6 +3980,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4005,6 +4046,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4124,6 +4166,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4189,6 +4232,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4308,6 +4352,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4373,6 +4418,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4530,6 +4576,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4595,6 +4642,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4714,6 +4762,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4779,6 +4828,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -4898,6 +4948,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -4963,6 +5014,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5083,6 +5135,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5127,6 +5180,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -5237,6 +5291,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5302,6 +5357,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5421,6 +5477,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5486,6 +5543,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5605,6 +5663,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -5670,6 +5729,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -5960,6 +6020,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6005,6 +6066,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6225,6 +6287,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6291,6 +6354,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -6768,6 +6832,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6813,6 +6878,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -6927,6 +6993,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -6972,6 +7039,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -7086,6 +7154,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7131,6 +7200,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -7244,6 +7314,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7310,6 +7381,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7432,6 +7504,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7498,6 +7571,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7620,6 +7694,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7686,6 +7761,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7808,6 +7884,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -7874,6 +7951,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -7997,6 +8075,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8042,6 +8121,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -8155,6 +8235,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8221,6 +8302,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8374,6 +8456,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8440,6 +8523,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8562,6 +8646,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8628,6 +8713,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8750,6 +8836,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -8816,6 +8903,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -8938,6 +9026,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9004,6 +9093,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9126,6 +9216,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9192,6 +9283,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9315,6 +9407,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9360,6 +9453,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -9473,6 +9567,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9539,6 +9634,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9661,6 +9757,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9727,6 +9824,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -9849,6 +9947,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -9915,6 +10014,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10037,6 +10137,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10103,6 +10204,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10225,6 +10327,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10291,6 +10394,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10413,6 +10517,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10479,6 +10584,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10601,6 +10707,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10667,6 +10774,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10789,6 +10897,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -10855,6 +10964,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -10977,6 +11087,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11043,6 +11154,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11165,6 +11277,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11231,6 +11344,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11353,6 +11467,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11419,6 +11534,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11541,6 +11657,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11607,6 +11724,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11729,6 +11847,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11795,6 +11914,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -11918,6 +12038,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -11963,6 +12084,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12077,6 +12199,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12122,6 +12245,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12236,6 +12360,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12281,6 +12406,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12394,6 +12520,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12460,6 +12587,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -12644,6 +12772,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12689,6 +12818,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12803,6 +12933,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -12848,6 +12979,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -12962,6 +13094,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13007,6 +13140,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13121,6 +13255,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13166,6 +13301,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13280,6 +13416,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13325,6 +13462,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13439,6 +13577,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13484,6 +13623,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -13597,6 +13737,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13663,6 +13804,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -13856,6 +13998,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -13900,6 +14043,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -14884,6 +15028,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -14949,6 +15094,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15144,6 +15290,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15209,6 +15356,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15328,6 +15476,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15393,6 +15542,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15513,6 +15663,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15557,6 +15708,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "400":
           $ref: "#/components/responses/BadRequest"
@@ -15705,6 +15857,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -15770,6 +15923,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -15956,6 +16110,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16021,6 +16176,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16140,6 +16296,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16205,6 +16362,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16362,6 +16520,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16427,6 +16586,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -16546,6 +16706,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -16611,6 +16772,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -17027,9 +17189,9 @@ paths:
       tags:
       - Changes
       summary: Warns about the problems that deleting these resources together would cause.
-      description: >-
-        Nothing is written. The caller must be allowed to read the resources, which
-        need not exist.
+      description: |-
+        Nothing is written. The caller must be allowed to read the resources, which need not exist.
+        With `Torii-Unprotected: review`, it only answers 409 if the delete would open protected requests.
       operationId: previewDelete
       requestBody:
         content:
@@ -17052,6 +17214,8 @@ paths:
           $ref: "#/components/responses/Unauthorized"
         "403":
           $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
         "413":
           $ref: "#/components/responses/ContentTooLarge"
         "415":
@@ -18108,6 +18272,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -18906,6 +19071,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The outcome for each resource.
@@ -19218,6 +19384,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -19283,6 +19450,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -19501,6 +19669,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -19567,6 +19736,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -19710,6 +19880,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -19775,6 +19946,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -20168,6 +20340,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20233,6 +20406,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -20633,6 +20807,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       requestBody:
         content:
           application/json:
@@ -20698,6 +20873,7 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Torii-Emergency"
       - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
       responses:
         "200":
           description: The resource was deleted.
@@ -20895,6 +21071,15 @@ components:
       schema:
         type: string
         pattern: ^\*$
+    Torii-Confirm:
+      name: Torii-Confirm
+      in: header
+      description: |-
+        The losses that the caller accepts, as `POLICY[:PATH],...`. A refusal has the value. The audit log
+        records it.
+      required: false
+      schema:
+        type: string
     Torii-Emergency:
       name: Torii-Emergency
       in: header
@@ -20909,7 +21094,8 @@ components:
       in: header
       description: |-
         What to do if requests would lose a restriction as a side effect: `refuse` the write (the default),
-        `close` those requests, or `allow` it. The audit log records the choice.
+        or `close` those requests where that is possible. With `close` an admin's write is never refused, and
+        with `review` it is. `warn` makes a dry run list the losses. The audit log records the choice.
       required: false
       schema:
         type: string

@@ -107,7 +107,7 @@ impl SubmitArgs {
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?
-            .with_unprotected(self.unprotected.choice())
+            .with_confirmations(self.unprotected.confirmations())
             .with_emergency(self.emergency.reason.clone());
         let wait = self.wait.prepare(&client).await;
         let (applied, mut rollout) = if let Some(parameters) = &staging {

@@ -120,14 +120,11 @@ impl Delete {
                 error::warn(&warning, terminal);
             }
         }
-        let mut choice = self.unprotected.choice();
+        let mut client = client.with_confirmations(self.unprotected.confirmations());
         // A route goes before its policy, and its requests must not fall to another in between.
-        if choice == OnUnprotected::Refuse
-            && keys.iter().any(|key| is_restriction(key.kind.as_str()))
-        {
-            choice = OnUnprotected::Close;
+        if keys.iter().any(|key| is_restriction(key.kind.as_str())) {
+            client = client.with_unprotected(OnUnprotected::Close);
         }
-        let client = client.with_unprotected(choice);
         let wait = self.wait.prepare(&client).await;
         let mut revision = None;
         let mut missing = Vec::new();

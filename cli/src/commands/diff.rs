@@ -73,8 +73,8 @@ impl ShowDiff {
             (changes, "no changes to resources that you can read")
         } else {
             let manifests = self.batch.read(terminal)?;
-            let client =
-                connect(&self.connection, terminal)?.with_unprotected(self.unprotected.choice());
+            let client = connect(&self.connection, terminal)?
+                .with_confirmations(self.unprotected.confirmations());
             let preview = self.batch.send(&client, &manifests, true, terminal).await?;
             (preview, "no changes")
         };

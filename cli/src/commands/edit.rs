@@ -60,7 +60,7 @@ impl Edit {
         let (kind, key) = self.resource.find(&self.scope)?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
         let client = connect(&self.connection, terminal)?
-            .with_unprotected(self.unprotected.choice())
+            .with_confirmations(self.unprotected.confirmations())
             .with_emergency(self.emergency.reason);
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
         let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;

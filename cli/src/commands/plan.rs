@@ -12,7 +12,6 @@ use serde::Serialize;
 use torii_api_types::plan::{PlanEffects, PlanObjection, PlanParameters, SampledRoute};
 use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
-use torii_resource::edge::OnUnprotected;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document, serialize_document};
@@ -109,13 +108,11 @@ impl ExitArgs {
     /// Describes the objections that no flag accepts.
     fn failures(&self, effects: &PlanEffects) -> Vec<String> {
         let mut failures = Vec::new();
+        let confirmation = format!("--allow-unprotected={}", effects.unprotected.confirmation);
         for objection in effects.objections() {
             let (is_allowed, flag) = match objection {
                 PlanObjection::Breaking(_) => (self.allow_breaking, "--allow-breaking"),
-                PlanObjection::Unprotected => (
-                    self.unprotected.choice() != OnUnprotected::Refuse,
-                    "--allow-unprotected",
-                ),
+                PlanObjection::Unprotected => (false, confirmation.as_str()),
                 PlanObjection::UnknownZone(_) => {
                     (self.allow_unknown_zones, "--allow-unknown-zones")
                 }
@@ -147,8 +144,8 @@ struct PlanOutput<'a> {
 impl ShowPlan {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests = self.batch.read(terminal)?;
-        let client =
-            connect(&self.connection, terminal)?.with_unprotected(self.exit.unprotected.choice());
+        let client = connect(&self.connection, terminal)?
+            .with_confirmations(self.exit.unprotected.confirmations());
         let parameters = PlanParameters {
             replay: !self.no_replay,
             tests: self.save_tests.is_some(),

@@ -49,7 +49,7 @@ pub(crate) struct Undo {
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?
-            .with_unprotected(self.unprotected.choice())
+            .with_confirmations(self.unprotected.confirmations())
             .with_emergency(self.emergency.reason);
         let wait = self.wait.prepare(&client).await;
         let applied = client.undo(&self.revision, self.dry_run).await?;

@@ -179,7 +179,12 @@ pub struct WriteHeaders {
     #[param(rename = "Torii-Emergency", nullable = false)]
     pub emergency: Option<String>,
     /// What to do if requests would lose a restriction as a side effect: `refuse` the write (the default),
-    /// `close` those requests, or `allow` it. The audit log records the choice.
+    /// or `close` those requests where that is possible. With `close` an admin's write is never refused, and
+    /// with `review` it is. `warn` makes a dry run list the losses. The audit log records the choice.
     #[param(rename = "Torii-Unprotected", nullable = false)]
     pub unprotected: Option<String>,
+    /// The losses that the caller accepts, as `POLICY[:PATH],...`. A refusal has the value. The audit log
+    /// records it.
+    #[param(rename = "Torii-Confirm", nullable = false)]
+    pub confirm: Option<String>,
 }

@@ -116,8 +116,10 @@ impl PlanEffects {
 pub struct RemovedRestrictions {
     /// What it removes by changing or deleting a policy.
     pub deliberate: Vec<String>,
-    /// The rest. A write is refused for these, unless it has the header `Torii-Unprotected: allow`.
+    /// The rest. A write is refused for these, unless its header `Torii-Confirm` names them.
     pub side_effects: Vec<String>,
+    /// The value that this header needs. Empty if the request has confirmed all of them.
+    pub confirmation: String,
 }
 
 /// How the Envoy configuration of a gateway changes.

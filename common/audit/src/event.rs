@@ -9,7 +9,7 @@ use serde::Serialize;
 use torii_auth::{Identity, Principal};
 use torii_resource::Outcome;
 use torii_resource::ResourceKey;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 use torii_resource::redact::MASK;
 
 /// Maximum number of characters of a text that a client can influence.
@@ -102,6 +102,9 @@ pub struct Caller {
     /// What the caller chose for requests that would lose a restriction, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unprotected: Option<OnUnprotected>,
+    /// The losses of restrictions that the caller accepts.
+    #[serde(default, skip_serializing_if = "Confirmations::is_empty")]
+    pub confirmed: Confirmations,
 }
 
 impl From<&Identity> for Caller {
@@ -117,6 +120,7 @@ impl From<&Identity> for Caller {
             token_id: None,
             emergency: None,
             unprotected: None,
+            confirmed: Confirmations::default(),
         }
     }
 }
@@ -128,6 +132,7 @@ impl From<&Principal> for Caller {
             emergency: principal.emergency().map(str::to_owned),
             unprotected: Some(principal.on_unprotected())
                 .filter(|choice| *choice != OnUnprotected::Refuse),
+            confirmed: principal.confirmations().clone(),
             ..principal.identity().into()
         }
     }

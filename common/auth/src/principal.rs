@@ -12,7 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 
 use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{PublicKey, TokenFamily};
@@ -34,6 +34,7 @@ pub struct Principal {
     /// The reason that the caller gives for skipping a required rollout.
     emergency: Option<Arc<str>>,
     on_unprotected: OnUnprotected,
+    confirmations: Confirmations,
 }
 
 /// The parts of a verified token that are needed to revalidate it.
@@ -204,6 +205,7 @@ impl Principal {
             credential: None,
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
         })
     }
 
@@ -224,6 +226,7 @@ impl Principal {
             credential: None,
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
         })
     }
 
@@ -255,12 +258,27 @@ impl Principal {
         self.on_unprotected
     }
 
+    /// Sets the side effects that the caller accepts.
+    #[must_use]
+    pub fn with_confirmations(self, confirmations: Confirmations) -> Self {
+        Self {
+            confirmations,
+            ..self
+        }
+    }
+
+    /// Returns the side effects that the caller accepts.
+    pub const fn confirmations(&self) -> &Confirmations {
+        &self.confirmations
+    }
+
     fn with_credential(identity: Identity, credential: Credential) -> Self {
         Self {
             identity,
             credential: Some(Arc::new(credential)),
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
         }
     }
 

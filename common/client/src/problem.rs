@@ -4,7 +4,7 @@ use std::fmt;
 
 use torii_api_types::messages::{PAGE_NOT_FOUND, READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 use torii_api_types::problem::{Parameter, ProblemDocument};
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::Confirmations;
 
 /// Error title for a mesh that does not exist (control-plane-api §7).
 const MESH_NOT_FOUND_TITLE: &str = "Failed to retrieve Mesh";
@@ -50,7 +50,7 @@ impl ProblemDetails {
                     .invalid_parameters
                     .into_iter()
                     // The detail names the flag that sets this header.
-                    .filter(|entry| entry.field != OnUnprotected::HEADER)
+                    .filter(|entry| entry.field != Confirmations::HEADER)
                     .map(|entry| InvalidParameter::locate(entry, &locate))
                     .collect(),
             },
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn refusal_omits_hint_for_rest_clients() {
-        let hint = serde_json::json!({"field": OnUnprotected::HEADER, "reason": "set it"});
+        let hint = serde_json::json!({"field": Confirmations::HEADER, "reason": "set it"});
         let body = serde_json::json!({"title": "Conflict", "detail": "pass the flag", "invalid_parameters": [hint]});
         let problem = ProblemDetails::parse(409, body.to_string().as_bytes(), |_, _| String::new());
         assert!(problem.lines().is_empty());

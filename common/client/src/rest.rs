@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use http::{HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use torii_api_types::rollout::EMERGENCY_HEADER;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 
 use crate::context::{ControlPlaneTarget, RedactedString};
 use crate::sanitize;
@@ -42,6 +42,7 @@ pub struct RestClient {
     /// Why writes skip a required rollout.
     emergency: Option<HeaderValue>,
     on_unprotected: OnUnprotected,
+    confirmations: Confirmations,
     trust_bundle_updater: Option<TrustBundleUpdater>,
 }
 
@@ -105,6 +106,7 @@ impl RestClient {
             report_slow: false,
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
             trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
         })
     }
@@ -135,6 +137,13 @@ impl RestClient {
     #[must_use]
     pub fn with_unprotected(mut self, choice: OnUnprotected) -> Self {
         self.on_unprotected = choice;
+        self
+    }
+
+    /// Sets the losses of restrictions that writes accept.
+    #[must_use]
+    pub fn with_confirmations(mut self, confirmations: Confirmations) -> Self {
+        self.confirmations = confirmations;
         self
     }
 
@@ -239,6 +248,11 @@ impl RestClient {
         if self.on_unprotected != OnUnprotected::Refuse {
             let choice = HeaderValue::from_static(self.on_unprotected.as_str());
             request.headers.insert(OnUnprotected::HEADER, choice);
+        }
+        if !self.confirmations.is_empty()
+            && let Ok(value) = HeaderValue::try_from(self.confirmations.to_string())
+        {
+            request.headers.insert(Confirmations::HEADER, value);
         }
         if let Some(reason) = &self.emergency {
             request.headers.insert(EMERGENCY_HEADER, reason.clone());

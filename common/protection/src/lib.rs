@@ -6,6 +6,7 @@
 //!
 //! Pure: no I/O, clock or randomness.
 
+mod example;
 mod harmless;
 mod index;
 mod listener;
@@ -13,13 +14,14 @@ mod loss;
 pub mod overlap;
 mod policy;
 mod replaced;
+mod report;
 mod retain;
 mod route;
 mod search;
 mod targets;
 
 pub use index::{ProtectionIndex, ResolvedWrite};
-pub use loss::{Loss, LossCause};
 pub use policy::{RESTRICTION_KINDS, is_restricting};
+pub use report::{Loss, LossCause};
 pub use retain::{Decision, WriteContext, decide};
 pub use route::ROUTE_KINDS;

@@ -1,78 +1,19 @@
 //! Finds the requests that had a restriction before a change, and are served without it afterward.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use torii_resource::ResourceKey;
 use torii_resource::edge::{BackendName, MatchKind, Requests};
 use torii_resource::http_match::PathMatch;
 
+use crate::example::Sample;
 use crate::index::ProtectionIndex;
 use crate::listener::Listener;
 use crate::overlap::{covers_path, implies_conditions};
 use crate::policy::Restriction;
+use crate::report::{Loss, LossCause, Taker};
 use crate::route::{ANY, RouteMatch, compare_specificity};
 use crate::search::{Search, TooComplex};
-
-/// Why requests are served without a restriction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LossCause {
-    /// Their match is gone or has lost a tie, so they fall to another route. They can be closed.
-    Fallthrough,
-    /// A route asks for them in its own right, for example with a more specific match.
-    Takeover,
-    /// A policy was changed or deleted or exempts the route, or they lose only a limit. This needs no
-    /// confirmation.
-    PolicyChange,
-}
-
-/// Requests that lose a restriction.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Loss {
-    /// Why they do.
-    pub cause: LossCause,
-    /// The policy that they lose, or the route with the `ExternalAuth` filter.
-    pub policy: ResourceKey,
-    /// Their hostname, port and path.
-    pub requests: String,
-    /// What is no longer checked, in words.
-    pub checks: String,
-    /// The route or gateway that serves them without it.
-    pub served_by: ResourceKey,
-}
-
-impl Loss {
-    pub(crate) fn new(
-        cause: LossCause,
-        policy: &Restriction,
-        requests: &Requests,
-        served_by: &ResourceKey,
-    ) -> Self {
-        Self {
-            cause,
-            policy: policy.key().clone(),
-            requests: requests.to_string(),
-            checks: policy
-                .checks
-                .iter()
-                .copied()
-                .collect::<Vec<_>>()
-                .join(" and "),
-            served_by: served_by.clone(),
-        }
-    }
-}
-
-/// Leaves out `served_by`, which a caller may not be allowed to see.
-impl fmt::Display for Loss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "removes {} ({}) from {}",
-            self.checks, self.policy, self.requests
-        )
-    }
-}
 
 /// A match that a restriction may have lost. It is retained unless the restriction still covers it.
 pub(crate) struct LostMatch {
@@ -156,8 +97,8 @@ impl Search<'_> {
                     found.losses.insert(Loss::new(
                         LossCause::Takeover,
                         policy,
-                        requests,
-                        &old.rule.route,
+                        &Sample::of(requests),
+                        Taker::Rule(old),
                     ));
                 } else if self.was_reachable(old) {
                     let requests = self
@@ -271,9 +212,12 @@ impl Search<'_> {
                     .all(|entry| entry.requests.port != new.requests.port)
                 && !missing_checks(policy, &self.after.restrictions(new)).is_empty()
             {
-                found
-                    .losses
-                    .insert(Loss::new(LossCause::Takeover, policy, &new.requests, route));
+                found.losses.insert(Loss::new(
+                    LossCause::Takeover,
+                    policy,
+                    &Sample::of(&new.requests),
+                    Taker::Rule(new),
+                ));
             }
         }
     }
@@ -330,7 +274,7 @@ impl Search<'_> {
             if !checks.is_empty() {
                 found.losses.insert(Loss {
                     checks: checks.join(" and "),
-                    ..Loss::new(cause, policy, &shared, &new.rule.route)
+                    ..Loss::new(cause, policy, &shared, Taker::Rule(new))
                 });
             }
         }
@@ -380,11 +324,11 @@ impl Search<'_> {
             };
             let matcher = &new.requests.matcher;
             let was_served = self
-                .overlapping(self.before, &shared, false)?
+                .overlapping(self.before, &shared.requests, false)?
                 .into_iter()
                 .any(|old| {
                     is_ahead(old)
-                        && self.before.serves(old, &shared.hostname)
+                        && self.before.serves(old, &shared.requests.hostname)
                         && covers_path(&old.requests.matcher.path, &matcher.path)
                         && implies_conditions([matcher; 2], &old.requests.matcher)
                 });
@@ -393,7 +337,7 @@ impl Search<'_> {
                     self.takeover(new, policy, closed)?,
                     policy,
                     &shared,
-                    &new.rule.route,
+                    Taker::Rule(new),
                 ));
             }
         }
@@ -416,9 +360,13 @@ impl Search<'_> {
                 && implies_conditions([&requests.matcher; 2], &other.requests.matcher);
             if !is_shadowing
                 || missing_checks(policy, &self.restrictions(self.after, other)?).is_empty()
-                || self.taken(requests, None, other)?.is_none()
-                || self.is_kept_by_zone(new, policy, other)?
             {
+                continue;
+            }
+            let Some(shared) = self.taken(requests, None, other)? else {
+                continue;
+            };
+            if self.is_kept_by_zone(new, policy, other)? {
                 continue;
             }
             // Otherwise a team could close the older route of another.
@@ -438,8 +386,11 @@ impl Search<'_> {
                 found.losses.insert(Loss::new(
                     LossCause::Takeover,
                     policy,
-                    requests,
-                    &other.rule.route,
+                    &Sample {
+                        requests: requests.clone(),
+                        ..shared
+                    },
+                    Taker::Rule(other),
                 ));
             }
         }

@@ -1,6 +1,6 @@
 //! Compares the sets of requests that matches select.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use regex_automata::hybrid::dfa::DFA;
 use regex_automata::nfa::thompson;
@@ -84,10 +84,7 @@ pub fn may_share_path(left: &PathMatch, right: &PathMatch) -> bool {
     if !is_regex(left) && !is_regex(right) {
         return covers_path(left, right) || covers_path(right, left);
     }
-    let [left, right] = [left, right].map(|path| match path {
-        PathMatch::Exact(path) | PathMatch::Prefix(path) => path.clone(),
-        PathMatch::Regex(pattern) => literal_prefix(pattern),
-    });
+    let [left, right] = [left, right].map(literal_start);
     left.starts_with(&right) || right.starts_with(&left)
 }
 
@@ -120,22 +117,61 @@ fn is_regex(path: &PathMatch) -> bool {
 
 /// Returns whether some path may match `both` and none of `taken`. Adds its cost to `steps`.
 pub fn has_path(both: [&PathMatch; 2], taken: &[&PathMatch], steps: &mut usize) -> bool {
+    find_path(both, taken, steps).is_some()
+}
+
+/// Returns a path that matches `both` and none of `taken`. If they are too complex to compare, it returns the
+/// start of such paths. Adds its cost to `steps`.
+pub fn find_path(both: [&PathMatch; 2], taken: &[&PathMatch], steps: &mut usize) -> Option<String> {
     let mut paths = both.to_vec();
     for other in taken {
         if both.iter().any(|path| covers_path(other, path)) {
-            return false;
+            return None;
         }
         if both.iter().all(|path| may_share_path(other, path)) {
             paths.push(other);
         }
     }
-    // No number of narrower prefixes uses a prefix up.
-    may_share_path(both[0], both[1])
-        && (!paths.iter().copied().any(is_regex) || search(&paths, steps).unwrap_or(true))
+    if !may_share_path(both[0], both[1]) {
+        return None;
+    }
+    let [left, right] = both.map(literal_start);
+    let mut path = if left.len() < right.len() {
+        right
+    } else {
+        left
+    };
+    if paths.iter().copied().any(is_regex) {
+        return search(&paths, steps).unwrap_or(Some(path));
+    }
+    // No number of narrower paths uses a prefix up.
+    if path.is_empty() {
+        path.push('/');
+    }
+    let start = path.trim_end_matches('/').to_owned();
+    for number in 1..paths.len() {
+        let exact = PathMatch::Exact(path.clone());
+        if !paths[2..].iter().any(|other| covers_path(other, &exact)) {
+            break;
+        }
+        path = format!("{start}/page{number}");
+    }
+    Some(path)
 }
 
-/// Looks for a path that only the first two match. Returns `None` if they are too complex.
-fn search(paths: &[&PathMatch], steps: &mut usize) -> Option<bool> {
+/// Returns the text with which all paths of a match start.
+pub fn literal_start(path: &PathMatch) -> String {
+    match path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => path.clone(),
+        PathMatch::Regex(pattern) => literal_prefix(pattern),
+    }
+}
+
+/// The paths are too complex to compare.
+struct Undecided;
+
+/// Looks for the shortest path that only the first two match.
+fn search(paths: &[&PathMatch], steps: &mut usize) -> Result<Option<String>, Undecided> {
     let patterns = paths.iter().map(|path| match path {
         PathMatch::Exact(path) => Some(format!("{}$", regex_syntax::escape(path))),
         PathMatch::Prefix(path) => Some(format!("{}(/.*)?$", regex_syntax::escape(path))),
@@ -150,37 +186,49 @@ fn search(paths: &[&PathMatch], steps: &mut usize) -> Option<bool> {
                 .minimum_cache_clear_count(Some(0)),
         )
         .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_AUTOMATON_BYTES)))
-        .build_many(&patterns.collect::<Option<Vec<_>>>()?)
-        .ok()?;
+        .build_many(&patterns.collect::<Option<Vec<_>>>().ok_or(Undecided)?)
+        .map_err(|_| Undecided)?;
     *steps -= MAX_STATES;
     let cache = &mut automaton.create_cache();
     let start = automaton
         .start_state(cache, &start::Config::new().anchored(Anchored::Yes))
-        .ok()?;
-    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|byte| !b"?#".contains(byte)).collect();
-    bytes.dedup_by_key(|byte| automaton.byte_classes().get(*byte));
-    let mut pending = vec![automaton.next_state(cache, start, b'/').ok()?];
-    let mut seen = BTreeSet::new();
-    while let Some(state) = pending.pop() {
-        if state.is_dead() || !seen.insert(state) {
-            continue;
-        }
+        .map_err(|_| Undecided)?;
+    // One byte stands for all that the automaton treats alike. Letters make the best examples.
+    let mut bytes: Vec<_> = (b'a'..=b'z').chain(b'!'..=b'~').collect();
+    let mut classes = BTreeSet::new();
+    bytes.retain(|byte| {
+        !b"?#".contains(byte) && classes.insert(automaton.byte_classes().get(*byte))
+    });
+    let root = automaton
+        .next_state(cache, start, b'/')
+        .map_err(|_| Undecided)?;
+    let mut pending = VecDeque::from([(root, "/".to_owned())]);
+    let mut seen = BTreeSet::from([root]);
+    while let Some((state, path)) = pending.pop_front() {
         *steps += 10;
-        if seen.len() > MAX_STATES {
-            return None;
-        }
-        let end = automaton.next_eoi_state(cache, state).ok()?;
+        let end = automaton
+            .next_eoi_state(cache, state)
+            .map_err(|_| Undecided)?;
         if end.is_match()
             && automaton.match_len(cache, end) == 2
             && (0..2).all(|index| automaton.match_pattern(cache, end, index).as_usize() < 2)
         {
-            return Some(true);
+            return Ok(Some(path));
         }
         for byte in &bytes {
-            pending.push(automaton.next_state(cache, state, *byte).ok()?);
+            let next = automaton
+                .next_state(cache, state, *byte)
+                .map_err(|_| Undecided)?;
+            if !next.is_dead() && seen.insert(next) {
+                pending.push_back((next, format!("{path}{}", char::from(*byte))));
+            }
+        }
+        if seen.len() > MAX_STATES {
+            *steps += 10 * pending.len();
+            return Err(Undecided);
         }
     }
-    Some(false)
+    Ok(None)
 }
 
 #[cfg(test)]
@@ -190,20 +238,20 @@ mod tests {
     #[test]
     fn finds_path_that_only_first_two_match() {
         for (paths, expected) in [
-            ("/admin /", true),
-            ("/admin /administrator", false),
-            ("/admin / /admin/users =/admin", true),
-            ("/admin/users / /admin", false),
-            ("/admin / ~/admin(/.*)?", false),
-            ("/admin / ~/admin/.*", true),
-            ("/admin / ~/admin/.* =/admin", false),
-            ("~/admin(/.*)? / /admin", false),
-            ("~/admin.* / /admin", true),
-            ("~/(a|b) / =/a =/b", false),
-            (r"~/v\d+ ~/v[a-z]+", false),
-            ("~(?i)/admin =/ADMIN", true),
+            ("/admin /", "/admin"),
+            ("/admin /administrator", ""),
+            ("/admin / /admin/users =/admin", "/admin/page1"),
+            ("/admin/users / /admin", ""),
+            ("/admin / ~/admin(/.*)?", ""),
+            ("/admin / ~/admin/.*", "/admin"),
+            ("/admin / ~/admin/.* =/admin", ""),
+            ("~/admin(/.*)? / /admin", ""),
+            ("~/admin.* / /admin", "/admina"),
+            ("~/(a|b) / =/a =/b", ""),
+            (r"~/v\d+ ~/v[a-z]+", ""),
+            ("~(?i)/admin =/ADMIN", "/ADMIN"),
             // What cannot be compared counts as a path.
-            ("/admin / ~/admin(?!x).*", true),
+            ("/admin / ~/admin(?!x).*", "/admin"),
         ] {
             let all: Vec<_> = paths
                 .split(' ')
@@ -213,12 +261,12 @@ mod tests {
                     _ => PathMatch::Prefix(text.trim_end_matches('/').to_owned()),
                 })
                 .collect();
-            let found = has_path(
+            let found = find_path(
                 [&all[0], &all[1]],
                 &all[2..].iter().collect::<Vec<_>>(),
                 &mut 0,
             );
-            assert_eq!(found, expected, "{paths}");
+            assert_eq!(found.unwrap_or_default(), expected, "{paths}");
         }
     }
 }

@@ -11,7 +11,8 @@ use torii_resource::gateway_api::original_name;
 use torii_resource::tags::Tags;
 
 use crate::listener::{Listener, Selection};
-use crate::loss::{Loss, LossCause, missing_checks};
+use crate::loss::missing_checks;
+use crate::report::{Loss, LossCause, Taker};
 use crate::retain::Served;
 use crate::route::RouteMatch;
 use crate::search::{Search, TooComplex};
@@ -111,7 +112,7 @@ impl Search<'_> {
                     } else {
                         LossCause::PolicyChange
                     };
-                    losses.insert(Loss::new(cause, policy, &shared, &new.rule.route));
+                    losses.insert(Loss::new(cause, policy, &shared, Taker::Rule(new)));
                 }
             }
         }
@@ -139,9 +140,9 @@ impl Search<'_> {
                         .closed_on
                         .as_ref()
                         .is_some_and(|gateway| *gateway != new.gateway)
-                    && let Served::Weaker { by, requests, .. } = self.served(&moved, policy)?
+                    && let Served::Weaker(sample, taker) = self.served(&moved, policy)?
                 {
-                    losses.insert(Loss::new(LossCause::Takeover, policy, &requests, by));
+                    losses.insert(Loss::new(LossCause::Takeover, policy, &sample, taker));
                 }
             }
         }

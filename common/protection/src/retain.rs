@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::edge::{EdgeTarget, MatchKind, Requests, RetainedMatch, RetainedMatches};
+use torii_resource::edge::{EdgeTarget, MatchKind, RetainedMatch, RetainedMatches};
 use torii_resource::gateway_api::original_name;
 use torii_resource::hostname::covers;
 use torii_resource::{JsonKind as _, Resource, ResourceKey};
 
+use crate::example::Sample;
 use crate::index::{Affected, ProtectionIndex, ResolvedWrite};
-use crate::loss::{
-    Comparison, Loss, LossCause, LostMatch, has_policy, literal_wildcards, matches_of,
-};
+use crate::loss::{Comparison, LostMatch, has_policy, literal_wildcards, matches_of};
 use crate::policy::Restriction;
+use crate::report::{Loss, LossCause, Taker};
 use crate::search::{Search, TooComplex};
 
 /// How long a match that no route serves is retained, while its policy has all its targets. The rest of
@@ -26,8 +26,8 @@ const MAX_UNSERVED: usize = 256;
 pub struct WriteContext<'a> {
     /// In Unix seconds.
     pub now: i64,
-    /// Returns whether the writer has confirmed the losses of a policy.
-    pub is_confirmed: &'a dyn Fn(&Resource) -> bool,
+    /// Returns whether the writer has confirmed the losses of a policy for one [path](Loss::path), or for all.
+    pub is_confirmed: &'a dyn Fn(&Resource, Option<&str>) -> bool,
 }
 
 impl std::fmt::Debug for WriteContext<'_> {
@@ -223,11 +223,7 @@ fn retained_key(policy: &ResourceKey, index: &ProtectionIndex) -> ResourceKey {
 pub(crate) enum Served<'a> {
     WithPolicy,
     NotAll,
-    Weaker {
-        gateway: &'a ResourceKey,
-        by: &'a ResourceKey,
-        requests: Box<Requests>,
-    },
+    Weaker(Box<Sample>, Taker<'a>),
 }
 
 impl<'a> Search<'a> {
@@ -259,10 +255,10 @@ impl<'a> Search<'a> {
         decision: &mut Decision,
     ) {
         for entry in stored.iter().filter(|entry| entry.closed_on.is_some()) {
-            if let Ok(Served::Weaker { by, requests, .. }) = self.served(entry, policy) {
+            if let Ok(Served::Weaker(sample, taker)) = self.served(entry, policy) {
                 decision
                     .losses
-                    .insert(Loss::new(LossCause::PolicyChange, policy, &requests, by));
+                    .insert(Loss::new(LossCause::PolicyChange, policy, &sample, taker));
             }
         }
     }
@@ -315,8 +311,8 @@ impl<'a> Search<'a> {
         decision: &mut Decision,
     ) -> Vec<RetainedMatch> {
         let lacks_target = !self.after.missing_targets(policy).is_empty();
-        let is_confirmed =
-            (context.is_confirmed)(&policy.resource) || self.has_new_confirmation(policy.key());
+        let is_confirmed = (context.is_confirmed)(&policy.resource, None)
+            || self.has_new_confirmation(policy.key());
         let is_edited = self.before.policies.get(policy.key()).is_some_and(|old| {
             old.targets != policy.targets || old.resolved.exemptions != policy.resolved.exemptions
         });
@@ -379,21 +375,20 @@ impl<'a> Search<'a> {
                         entry.since = context.now;
                     }
                 }
-                Ok(Served::Weaker {
-                    gateway,
-                    by,
-                    requests,
-                }) => {
+                Ok(Served::Weaker(sample, taker)) => {
+                    let gateway = &taker.listener().gateway;
                     if entry.closed_on.replace(gateway.clone()).is_none() {
                         if !entry.awaits_target || position < kept {
                             decision.losses.insert(Loss::new(
                                 LossCause::Fallthrough,
                                 policy,
-                                &requests,
-                                by,
+                                &sample,
+                                taker,
                             ));
                         }
-                        if is_confirmed {
+                        let path = sample.path();
+                        if is_confirmed || (context.is_confirmed)(&policy.resource, path.as_deref())
+                        {
                             continue;
                         }
                     }
@@ -438,11 +433,9 @@ impl<'a> Search<'a> {
                     {
                         Served::WithPolicy
                     }
-                    Some(listener) => Served::Weaker {
-                        gateway: &listener.gateway,
-                        by: &listener.owner,
-                        requests: Box::new(requests.clone()),
-                    },
+                    Some(listener) => {
+                        Served::Weaker(Box::new(Sample::of(requests)), Taker::Listener(listener))
+                    }
                 },
             );
         }
@@ -460,11 +453,7 @@ impl<'a> Search<'a> {
                     || !self.is_narrower(requests, &other.requests)?)
                 && let Some(shared) = self.taken(requests, None, other)?
             {
-                return Ok(Served::Weaker {
-                    gateway: &other.listener.gateway,
-                    by: &other.rule.route,
-                    requests: Box::new(shared),
-                });
+                return Ok(Served::Weaker(Box::new(shared), Taker::Rule(other)));
             }
         }
         // Any other route of such a listener would have the policy too, unless its owner exempts that.

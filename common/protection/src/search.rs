@@ -8,8 +8,9 @@ use torii_resource::hostname::covers;
 use torii_resource::http_match::{HttpMatch, PathMatch};
 use torii_resource::tags::Tags;
 
+use crate::example::Sample;
 use crate::index::ProtectionIndex;
-use crate::overlap::{common_segments, has_path, implies_conditions, may_overlap};
+use crate::overlap::{common_segments, find_path, implies_conditions, may_overlap};
 use crate::policy::Restriction;
 use crate::route::{RouteMatch, compare_specificity};
 
@@ -91,7 +92,7 @@ impl<'a> Search<'a> {
         requests: &Requests,
         earlier: Option<&RouteMatch>,
         now: &RouteMatch,
-    ) -> Result<Option<Requests>, TooComplex> {
+    ) -> Result<Option<Sample>, TooComplex> {
         let Some(hostname) = intersection(&requests.hostname, &now.requests.hostname) else {
             return Ok(None);
         };
@@ -128,7 +129,8 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        Ok(self.has_path(both, &taken)?.then_some(shared))
+        let path = self.find_path(both, &taken)?;
+        Ok(path.map(|path| Sample::new(shared, both, &path)))
     }
 
     /// Returns whether the requests of `old` counted as protected before the change, although `other` had
@@ -173,7 +175,7 @@ impl<'a> Search<'a> {
                 taken.push(&other.requests.matcher.path);
             }
         }
-        self.has_path(both, &taken)
+        Ok(self.find_path(both, &taken)?.is_some())
     }
 
     /// Returns whether all of `requests` go to matches that have `policy`, or that are more specific and no redirects.
@@ -201,12 +203,16 @@ impl<'a> Search<'a> {
                 taken.push(&other.requests.matcher.path);
             }
         }
-        Ok(!self.has_path(both, &taken)?)
+        Ok(self.find_path(both, &taken)?.is_none())
     }
 
-    fn has_path(&self, both: [&HttpMatch; 2], taken: &[&PathMatch]) -> Result<bool, TooComplex> {
+    fn find_path(
+        &self,
+        both: [&HttpMatch; 2],
+        taken: &[&PathMatch],
+    ) -> Result<Option<String>, TooComplex> {
         let mut steps = 0;
-        let found = has_path(both.map(|matcher| &matcher.path), taken, &mut steps);
+        let found = find_path(both.map(|matcher| &matcher.path), taken, &mut steps);
         self.spend(steps)?;
         Ok(found)
     }

@@ -9,6 +9,7 @@ mod authorization;
 mod bypass;
 mod claim_path;
 mod client_traffic;
+mod confirmation;
 pub mod credentials;
 mod fields;
 mod global_traffic;
@@ -45,6 +46,7 @@ pub use client_traffic::{
     ClientHeaders, ClientTls, ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3,
     TlsVersion, Underscores,
 };
+pub use confirmation::{Confirmations, OnUnprotected};
 pub use fields::{FieldRole, PolicyFields, SCOPE_PATHS, SetField, is_restriction};
 pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
@@ -59,9 +61,7 @@ pub use responses::{
     HTTPRouteFilter, MAX_PAGE_BYTES, MAX_RESPONSE_BYTES, Maintenance, PageSource, RegexRewrite,
     ResponseBody, SameSite, SessionPersistencePolicy,
 };
-pub use retained::{
-    BackendName, GatewayPort, MatchKind, OnUnprotected, Requests, RetainedMatch, RetainedMatches,
-};
+pub use retained::{BackendName, GatewayPort, MatchKind, Requests, RetainedMatch, RetainedMatches};
 pub use target::{
     EdgeTarget, ExemptRoute, Exemptions, ROUTES_WITH_FILTERS, TargetReference, filter_references,
     is_tenant, targets,

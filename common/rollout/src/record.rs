@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use torii_api_types::rollout::{RolloutPhase, RolloutResource, RolloutStatus, RolloutZoneStatus};
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::Confirmations;
 use torii_resource::kinds::{RolloutStrategy, ZoneRollout};
 use torii_resource::labels::Labels;
 use torii_resource::{JsonKind as _, Resource, ResourceKey, Stamp};
@@ -140,9 +140,8 @@ pub struct Author {
     pub owner: Option<String>,
     /// The parameter `takeOver`.
     pub take_over: bool,
-    /// The header `Torii-Unprotected`.
-    #[serde(default)]
-    pub on_unprotected: OnUnprotected,
+    /// The header `Torii-Confirm`.
+    pub confirmations: Confirmations,
 }
 
 /// Identifies the change to one resource. A version that does not exist has no digest.

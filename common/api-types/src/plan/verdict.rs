@@ -77,7 +77,7 @@ impl PlanEffects {
         let errors = self.problems.iter().filter(|problem| problem.is_error());
         let lines = describe_problems(errors).map(|(_, text)| format!("new error: {text}"));
         objections.extend(summarize(lines));
-        if !self.unprotected.side_effects.is_empty() {
+        if !self.unprotected.confirmation.is_empty() {
             objections.push(PlanObjection::Unprotected);
         }
         for unknown in &self.unknown {

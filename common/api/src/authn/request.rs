@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use torii_api_types::rollout::EMERGENCY_HEADER;
 use torii_auth::{Action, Identity, Permissions, Principal};
 use torii_resource::ResourceKey;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 use torii_store::{AdminOperation, Outcome};
 
 use crate::api::Api;
@@ -122,10 +122,15 @@ impl FromRequest<Api> for AuthenticatedRequest {
             .map_err(|error| token_rejection(error).response)?;
         let emergency = emergency(&parts.headers).map_err(IntoResponse::into_response)?;
         let unprotected = on_unprotected(&parts.headers).map_err(IntoResponse::into_response)?;
+        let confirmations = confirmations(&parts.headers).map_err(IntoResponse::into_response)?;
+        let is_noted = emergency.is_some()
+            || unprotected != OnUnprotected::Refuse
+            || !confirmations.is_empty();
         let principal = principal
             .with_emergency(emergency)
-            .with_unprotected(unprotected);
-        if emergency.is_some() || unprotected != OnUnprotected::Refuse {
+            .with_unprotected(unprotected)
+            .with_confirmations(confirmations);
+        if is_noted {
             torii_audit::note::caller(&principal);
         }
         Ok(Self {
@@ -159,17 +164,22 @@ fn on_unprotected(headers: &HeaderMap) -> Result<OnUnprotected, Problem> {
     let Some(value) = headers.get(OnUnprotected::HEADER) else {
         return Ok(OnUnprotected::Refuse);
     };
-    let mut known = [
-        OnUnprotected::Refuse,
-        OnUnprotected::Close,
-        OnUnprotected::Allow,
-    ]
-    .into_iter();
+    let mut known = OnUnprotected::ALL.into_iter();
     known
         .find(|choice| value == choice.as_str())
         .ok_or_else(|| {
-            Problem::bad_request("invalid header Torii-Unprotected: must be refuse, close or allow")
+            Problem::bad_request(
+                "invalid header Torii-Unprotected: must be refuse, close, review or warn",
+            )
         })
+}
+
+fn confirmations(headers: &HeaderMap) -> Result<Confirmations, Problem> {
+    let Some(value) = headers.get(Confirmations::HEADER) else {
+        return Ok(Confirmations::default());
+    };
+    let parsed = value.to_str().unwrap_or_default().parse();
+    parsed.map_err(|cause| Problem::bad_request(format!("invalid header Torii-Confirm: {cause}")))
 }
 
 async fn read_body(body: Body) -> Result<Bytes, Problem> {

@@ -11,6 +11,7 @@ use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::{DryRunParameter, OwnerParameters, WriteHeaders};
 use torii_protection::ROUTE_KINDS;
+use torii_resource::edge::OnUnprotected;
 use torii_resource::format::ParsedDocument;
 use torii_resource::labels::OWNER;
 use torii_resource::violation::MAX_LISTED;
@@ -21,7 +22,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
-use crate::resources::protection::require_confirmation;
+use crate::resources::protection::{SideEffect, require_confirmation};
 use crate::resources::read::with_revision;
 use crate::resources::write::{
     self, BatchError, CommittedBatch, CommittedWrite, DryRunResult, MetadataUpdates,
@@ -48,7 +49,10 @@ const TITLE: &str = "Could not process the resources";
 )]
 pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
     let batch = parse(&request).await?;
-    require_confirmation(&request.principal, &batch.skipped_restrictions)?;
+    let only_warns = request.principal.on_unprotected() == OnUnprotected::Warn;
+    if !(only_warns && parse_flag(&request, "dryRun")?) {
+        require_confirmation(&request.principal, &batch.skipped_restrictions)?;
+    }
     Ok(execute(&request, batch).await?)
 }
 
@@ -80,7 +84,8 @@ pub(crate) async fn execute(
         let owner = batch.owner.as_ref();
         match write::admit(&request.api, &request.principal, &batch.intents, owner).await {
             Ok(admitted) => {
-                if batch.violations.is_empty() {
+                let only_warns = request.principal.on_unprotected() == OnUnprotected::Warn;
+                if batch.violations.is_empty() && !only_warns {
                     require_confirmation(&request.principal, &admitted.removed.side_effects)?;
                 }
                 let results = admitted.results();
@@ -223,7 +228,7 @@ pub(crate) struct ParsedBatch {
     /// Number of documents that failed to parse.
     invalid_count: usize,
     /// The security policies of other products, if the batch also has a route.
-    skipped_restrictions: Vec<String>,
+    skipped_restrictions: Vec<SideEffect>,
     warnings: Vec<String>,
 }
 
@@ -273,10 +278,12 @@ impl ParsedBatch {
                 ParsedDocument::Skipped(location, reason) => {
                     warnings.push(format!("{}: skipped: {reason}", location.resource));
                     if reason.is_restriction && skipped_restrictions.len() < MAX_LISTED {
-                        skipped_restrictions.push(format!(
+                        let text = format!(
                             "serves its routes without {}, which Torii does not enforce",
                             location.resource
-                        ));
+                        );
+                        let name = location.resource.rsplit(' ').next().unwrap_or_default();
+                        skipped_restrictions.push(SideEffect::new(text, name));
                     }
                     if let Some(owner) = &mut owner {
                         owner.skipped.push(location);

@@ -1,31 +1,31 @@
 //! The one admission of gateways, routes and policies. It resolves a write, and refuses one that exceeds a
 //! budget or weakens a restriction as a side effect, or it closes the requests (decision 050).
 
+mod refusal;
 mod state;
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::{AccessVerb, Principal, Target};
 use torii_protection::overlap::wildcard_advice;
 use torii_protection::{
-    LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, ResolvedWrite, WriteContext, decide,
+    Loss, LossCause, ProtectionIndex, RESTRICTION_KINDS, ROUTE_KINDS, ResolvedWrite, WriteContext,
+    decide,
 };
 use torii_resource::edge::OnUnprotected;
-use torii_resource::gateway_api::label::ALLOW_UNPROTECTED;
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Op, Proposal, UnchangedKinds, View};
 
 use crate::api::Api;
-use crate::resources::batch::truncate_list;
-use crate::server::problem::{Parameter, Problem};
+use crate::server::problem::Problem;
+pub(crate) use refusal::{Removals, SideEffect, require_confirmation};
 pub use state::Protection;
 use state::Versions;
 pub(super) use state::missed_changes;
 
-/// How many findings a refusal lists. A plan has more.
-const MAX_REFUSED: usize = 10;
+/// What confirms the loss of a policy that the writer may not read.
+const HIDDEN_NAME: &str = "unreadable-policies";
 const HIDDEN_LOSS: &str = "removes a restriction that you may not read from some requests";
 
 /// How a change takes effect.
@@ -47,19 +47,22 @@ pub(crate) fn review(
     view: &View,
     proposal: &mut Proposal,
     delivery: Delivery,
-) -> Result<RemovedRestrictions, Problem> {
+) -> Result<Removals, Problem> {
     let permissions = LazyCell::new(|| api.access.at(view).permissions(principal.identity()));
     let choice = principal.on_unprotected();
     let can_change =
         |policy: &Resource| permissions.allows(AccessVerb::Update, &Target::read(policy));
-    let is_confirmed = |policy: &Resource| choice == OnUnprotected::Allow && can_change(policy);
+    let is_confirmed = |policy: &Resource, path: Option<&str>| {
+        principal.confirmations().contains(&policy.key.name, path) && can_change(policy)
+    };
     let can_read = |key: &ResourceKey| {
         view.get(key)
             .is_none_or(|resource| permissions.can_read(resource))
     };
-    let can_close = choice == OnUnprotected::Close && delivery == Delivery::AtOnce;
+    let can_close = matches!(choice, OnUnprotected::Close | OnUnprotected::Review)
+        && delivery == Delivery::AtOnce;
     // Kubernetes has already stored what `torii-kube` writes.
-    let is_forwarded = can_close && permissions.is_admin();
+    let is_forwarded = can_close && choice == OnUnprotected::Close && permissions.is_admin();
 
     let write = api.protection.read(view, &proposal.changes);
     if write.changes_routing {
@@ -75,7 +78,7 @@ pub(crate) fn review(
     // Only a stored object gets a status, so the zone reports the budgets of those.
     let checks_budgets = write.has_shared_gateway && !is_forwarded;
     if !checks_restrictions && !checks_budgets {
-        return Ok(RemovedRestrictions::default());
+        return Ok(Removals::default());
     }
     let index = api.protection.index(view);
     let resolved = index.resolve(&write.versions);
@@ -83,7 +86,7 @@ pub(crate) fn review(
         check_budgets(view, &resolved, &write.versions, can_read)?;
     }
     if !checks_restrictions {
-        return Ok(RemovedRestrictions::default());
+        return Ok(Removals::default());
     }
     let context = WriteContext {
         now: write.now,
@@ -91,30 +94,41 @@ pub(crate) fn review(
     };
     let decision = decide(&resolved, context);
 
+    let hidden = || SideEffect::new(HIDDEN_LOSS.to_owned(), HIDDEN_NAME);
     let mut deliberate = BTreeSet::new();
     let mut side_effects = BTreeSet::new();
     for loss in &decision.losses {
-        let mut line = if can_read(&loss.policy) {
-            loss.to_string()
-        } else {
-            HIDDEN_LOSS.to_owned()
-        };
-        let is_fallthrough = loss.cause == LossCause::Fallthrough;
-        if loss.cause == LossCause::PolicyChange {
-            deliberate.insert(line);
-        } else if !(is_fallthrough && can_close) {
-            if can_read(&loss.served_by) {
-                line = format!("{line}, which {} would serve", loss.served_by);
-            }
-            if is_fallthrough
-                && view
-                    .get(&loss.policy)
-                    .is_some_and(|policy| !can_change(policy))
-            {
-                line += " (after your confirmation they answer 500, until the owner of the policy opens them)";
-            }
-            side_effects.insert(line);
+        let mut effect = hidden();
+        if can_read(&loss.policy) {
+            effect = SideEffect::new(loss.to_string(), &loss.policy.name);
+            effect.path.clone_from(&loss.path);
         }
+        if loss.cause == LossCause::PolicyChange {
+            deliberate.insert(effect.text);
+            continue;
+        }
+        if can_read(&loss.served_by) {
+            effect.text = format!("{}, which {} would serve", effect.text, loss.served_by);
+            effect.advice = can_read(&loss.policy).then(|| loss.advice.clone());
+        }
+        let is_fallthrough = loss.cause == LossCause::Fallthrough;
+        let policy = view.get(&loss.policy);
+        if is_fallthrough
+            && can_close
+            && !policy.is_some_and(|policy| is_confirmed(policy, loss.path.as_deref()))
+        {
+            if can_read(&loss.policy) {
+                let Loss {
+                    requests, policy, ..
+                } = loss;
+                deliberate.insert(format!("closes {requests}, which would lose {policy}"));
+            }
+            continue;
+        }
+        if is_fallthrough && policy.is_some_and(|policy| !can_change(policy)) {
+            effect.text += " (after your confirmation they answer 500, until the owner of the policy opens them)";
+        }
+        side_effects.insert(effect);
     }
     let is_route = |change: &Change| {
         ROUTE_KINDS.contains(&change.key.kind.as_str()) && matches!(change.op, Op::Put { .. })
@@ -122,23 +136,25 @@ pub(crate) fn review(
     if delivery == Delivery::Staged || proposal.changes.iter().any(is_route) {
         for (policy, cause) in &decision.missing_targets {
             side_effects.insert(if can_read(policy) {
-                format!("leaves {policy} without a target: {cause}")
+                SideEffect::new(
+                    format!("leaves {policy} without a target: {cause}"),
+                    &policy.name,
+                )
             } else {
-                HIDDEN_LOSS.to_owned()
+                hidden()
             });
         }
     }
     for (route, prefix) in &decision.literal_wildcards {
-        side_effects.insert(format!(
+        let text = format!(
             "protects only the literal path {prefix} of {route}, because {}",
             wildcard_advice(prefix)
-        ));
+        );
+        side_effects.insert(SideEffect::new(text, &route.name));
     }
     if decision.is_incomplete {
-        side_effects.insert(
-            "has more overlapping matches than can be compared at once: write it in parts"
-                .to_owned(),
-        );
+        let text = "has more overlapping matches than can be compared at once: write it in parts";
+        side_effects.insert(SideEffect::new(text.to_owned(), "uncompared-matches"));
     }
     if is_forwarded {
         side_effects.clear();
@@ -146,16 +162,9 @@ pub(crate) fn review(
     proposal
         .changes
         .extend(api.protection.changes(view, decision.retained));
-    let [deliberate, side_effects] = [deliberate, side_effects].map(|all| {
-        let mut lines: Vec<_> = all.into_iter().collect();
-        truncate_list(&mut lines, |omitted| {
-            format!("has {omitted} more such effects")
-        });
-        lines
-    });
-    Ok(RemovedRestrictions {
-        deliberate,
-        side_effects,
+    Ok(Removals {
+        deliberate: deliberate.into_iter().collect(),
+        side_effects: side_effects.into_iter().collect(),
     })
 }
 
@@ -203,37 +212,8 @@ pub(crate) fn enforce(
         proposal.by = format!(
             "{}: the change {}",
             proposal.by,
-            removed.side_effects.join("; it ")
+            removed.side_effect_lines().join("; it ")
         );
     }
-    Ok([removed.side_effects, removed.deliberate].concat())
-}
-
-/// Checks that the caller has confirmed `side_effects`.
-///
-/// # Errors
-/// Returns 409 with the first of them, and with the way to confirm.
-pub(crate) fn require_confirmation(
-    principal: &Principal,
-    side_effects: &[String],
-) -> Result<(), Problem> {
-    if side_effects.is_empty() || principal.on_unprotected() == OnUnprotected::Allow {
-        return Ok(());
-    }
-    let listed = side_effects[..side_effects.len().min(MAX_REFUSED)].join("; it ");
-    let more = if side_effects.len() > MAX_REFUSED {
-        "; `torii plan` lists more"
-    } else {
-        ""
-    };
-    let mut problem = Problem::conflict(format!(
-        "the change {listed}{more}. Nothing was stored. Correct the routes or the policy, or confirm it: with --allow-unprotected, which is audited, or with a new value of the policy's label {ALLOW_UNPROTECTED}"
-    ));
-    // By this field, the console knows to ask.
-    problem.parameters.push(Parameter {
-        field: OnUnprotected::HEADER.to_owned(),
-        reason: "over REST, this header with the value allow confirms it".to_owned(),
-        ..Parameter::default()
-    });
-    Err(problem)
+    Ok(removed.lines())
 }

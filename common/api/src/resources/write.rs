@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use torii_auth::{AccessPolicy, Principal};
 use torii_protection::ROUTE_KINDS;
-use torii_resource::edge::OnUnprotected;
 use torii_resource::kinds::{ExternalService, RateLimit, access_role};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, ParsedResource, ResourceKey, Revision};
@@ -371,7 +370,7 @@ pub(crate) async fn commit_planned<T>(
 /// Returns how the audit log names the caller.
 fn actor(principal: &Principal) -> String {
     let mut actor = principal.identity().to_string();
-    if principal.on_unprotected() == OnUnprotected::Allow {
+    if !principal.confirmations().is_empty() {
         actor.push_str(" (allow-unprotected)");
     }
     match principal.emergency() {

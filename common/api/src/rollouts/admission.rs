@@ -90,7 +90,9 @@ impl Admission<'_> {
         new.status.expected.clone_from(&request.expected);
         new.author.owner = request.owner.map(|owner| owner.name.as_str().to_owned());
         new.author.take_over = request.owner.is_some_and(|owner| owner.take_over);
-        new.author.on_unprotected = principal.on_unprotected();
+        new.author
+            .confirmations
+            .clone_from(principal.confirmations());
         set_author(&mut new, principal);
         new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
 
@@ -277,7 +279,7 @@ impl Admission<'_> {
         let keys = self.api.keys.load();
         let principal = Principal::rollout_author(name, &author.groups, &author.token_id, &keys);
         principal
-            .map(|principal| principal.with_unprotected(author.on_unprotected))
+            .map(|principal| principal.with_confirmations(author.confirmations.clone()))
             .ok_or_else(|| {
                 Problem::conflict(format!(
                     "the token with which user {name} started it is revoked"

@@ -2,6 +2,7 @@
 
 mod budget;
 mod cascade;
+mod confirmation;
 mod edge;
 mod granting;
 mod kong_mesh;

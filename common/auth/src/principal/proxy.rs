@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::CompactMap;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 use torii_resource::tags::ZONE;
 
 use super::{Credential, Principal};
@@ -158,6 +158,7 @@ impl DataplaneToken {
             credential: Some(Arc::clone(&self.credential)),
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
         })
     }
 }
@@ -207,6 +208,7 @@ impl ZoneProxyToken {
             credential: Some(Arc::clone(&self.credential)),
             emergency: None,
             on_unprotected: OnUnprotected::Refuse,
+            confirmations: Confirmations::default(),
         })
     }
 }

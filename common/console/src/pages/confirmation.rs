@@ -6,7 +6,7 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use maud::{Markup, html};
 use serde::Deserialize;
 use torii_api_types::rollout::EMERGENCY_HEADER;
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 
 use crate::page::{ConsoleError, ConsolePage, PageRequest};
 use crate::view::widgets::{Tone, callout, with_code};
@@ -17,7 +17,7 @@ use crate::view::widgets::{Tone, callout, with_code};
 pub(super) struct Confirmation {
     /// Why the write skips a required rollout.
     emergency: String,
-    /// `allow` if requests may lose a restriction.
+    /// The losses of restrictions that the user has seen and accepts.
     unprotected: String,
 }
 
@@ -26,7 +26,7 @@ impl Confirmation {
     pub(super) fn add_to(&self, mut write: Builder) -> Builder {
         for (header, value) in [
             (EMERGENCY_HEADER, self.emergency.trim()),
-            (OnUnprotected::HEADER, &self.unprotected),
+            (Confirmations::HEADER, &self.unprotected),
         ] {
             if !value.is_empty() {
                 write = write.header(header, value.as_bytes());
@@ -45,7 +45,7 @@ impl Confirmation {
                     button.danger name="action" value="apply" { (label) }
                 } @else {
                     input type="hidden" name="emergency" value=(self.emergency);
-                    label { input type="checkbox" name="unprotected" value="allow"; " Serve these requests without the restriction" }
+                    label { input type="checkbox" name="unprotected" value=(needed(error)); " Serve these requests without the restriction" }
                     button.danger name="action" value="apply" { "Make the change" }
                 }
             }
@@ -55,7 +55,7 @@ impl Confirmation {
 
 /// Makes a dry run list the lost restrictions as warnings. The write asks for the confirmation.
 pub(super) fn for_preview(dry_run: Builder) -> Builder {
-    dry_run.header(OnUnprotected::HEADER, OnUnprotected::Allow.as_str())
+    dry_run.header(OnUnprotected::HEADER, OnUnprotected::Warn.as_str())
 }
 
 fn lacks(error: &ConsoleError, header: &str) -> bool {
@@ -65,9 +65,16 @@ fn lacks(error: &ConsoleError, header: &str) -> bool {
         .any(|parameter| parameter.field == header)
 }
 
+/// Returns the value that confirms the losses of a refused write, and no others.
+fn needed(error: &ConsoleError) -> &str {
+    let mut fields = error.fields.iter();
+    let found = fields.find(|parameter| parameter.field == Confirmations::HEADER);
+    found.map_or("", |parameter| &parameter.reason)
+}
+
 /// Returns whether a write failed for lack of a confirmation.
 pub(super) fn is_required(error: &ConsoleError) -> bool {
-    lacks(error, EMERGENCY_HEADER) || lacks(error, OnUnprotected::HEADER)
+    lacks(error, EMERGENCY_HEADER) || lacks(error, Confirmations::HEADER)
 }
 
 /// Renders the refusal.

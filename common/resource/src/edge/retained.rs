@@ -13,33 +13,6 @@ use crate::json_kind::JsonKind;
 use crate::kind::Descriptor;
 use crate::meta::ResourceKey;
 
-/// What a write does if requests would lose a restriction as its side effect.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum OnUnprotected {
-    /// It stores nothing.
-    #[default]
-    Refuse,
-    /// It closes those requests.
-    Close,
-    /// It lets them be served without the restriction.
-    Allow,
-}
-
-impl OnUnprotected {
-    /// The request header that has the choice.
-    pub const HEADER: &str = "torii-unprotected";
-
-    /// Returns the value of the header.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Refuse => "refuse",
-            Self::Close => "close",
-            Self::Allow => "allow",
-        }
-    }
-}
-
 /// The matches that a restriction has lost through a change of something else. Only control planes
 /// write this, and a change of the policy removes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

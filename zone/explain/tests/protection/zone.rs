@@ -86,7 +86,7 @@ impl Zone {
             &self.protection.resolve(&changes),
             WriteContext {
                 now: self.now,
-                is_confirmed: &|_| self.is_confirmed,
+                is_confirmed: &|_, _| self.is_confirmed,
             },
         );
         for (key, spec) in &decision.retained {

@@ -106,12 +106,10 @@ pub(crate) async fn plan(request: AuthenticatedRequest) -> Result<Response, Requ
     };
     let results = admitted.results();
     let before = admitted.view.clone();
-    let mut unprotected = admitted.removed.clone();
-    unprotected
-        .side_effects
-        .append(&mut batch.skipped_restrictions);
+    let mut removed = admitted.removed.clone();
+    removed.side_effects.append(&mut batch.skipped_restrictions);
     let effects = PlanEffects {
-        unprotected,
+        unprotected: removed.summary(&request.principal),
         ..effects(&request, admitted, parameters).await?
     };
     let outcomes = results.iter().map(|result| (&result.key, result.outcome));
@@ -137,12 +135,11 @@ pub(crate) async fn warnings(
     {
         return Vec::new();
     }
-    let removed = admitted
-        .removed
-        .side_effects
+    let removed = admitted.removed.lines();
+    let mut warnings: Vec<_> = removed
         .iter()
-        .chain(&admitted.removed.deliberate);
-    let mut warnings: Vec<_> = removed.map(|line| format!("the change {line}")).collect();
+        .map(|line| format!("the change {line}"))
+        .collect();
     match effects(request, admitted, PlanParameters::default()).await {
         Ok(effects) => warnings.extend(effects.warnings()),
         Err(problem) => warnings.push(format!(

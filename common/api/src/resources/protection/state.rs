@@ -86,7 +86,7 @@ impl Protection {
         }
         let context = WriteContext {
             now: write.now,
-            is_confirmed: &|_| false,
+            is_confirmed: &|_, _| false,
         };
         let decision = decide(&self.index(view).resolve(&write.versions), context);
         self.changes(view, decision.retained)

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use torii_api_types::plan::RemovedRestrictions;
 use torii_auth::Principal;
 use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_store::{Change, Op, Outcome, Proposal, View};
@@ -13,7 +12,7 @@ use crate::authn::authz;
 use crate::resources::edge_policies::Author;
 use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{WriteIntent, plan};
-use crate::resources::protection::Delivery;
+use crate::resources::protection::{Delivery, Removals};
 use crate::resources::{protection, quota};
 
 /// What a write would do.
@@ -30,7 +29,7 @@ pub(crate) struct DryRunResult {
 pub(crate) struct AdmittedBatch {
     pub(crate) view: View,
     pub(crate) proposal: Proposal,
-    pub(crate) removed: RemovedRestrictions,
+    pub(crate) removed: Removals,
     /// Whether the caller may commit it, and not only read it.
     pub(crate) can_write: bool,
     /// Number of intents, including the pruned resources.

@@ -19,7 +19,7 @@ const GATEWAYS: &str = "{type: MeshGateway, mesh: default, name: edge, selectors
 const KINDS: [&str; 3] = ["HTTPRoute", "MeshGatewayRoute", "MeshHTTPRoute"];
 const PRUNE: &str = "/torii/resources?owner=blog&prune=true";
 
-fn route(kind: &str, name: &str, path: &str) -> String {
+pub(super) fn route(kind: &str, name: &str, path: &str) -> String {
     let template = match kind {
         "HTTPRoute" => {
             "{type: HTTPRoute, name: NAME.blog, spec: {parentRefs: [{name: edge}], hostnames: [blog.example.com], rules: [{matches: [{path: {type: PathPrefix, value: PATH}}], backendRefs: [{name: app, port: 80}]}]}}"
@@ -57,7 +57,13 @@ fn url(kind: &str, name: &str) -> String {
     }
 }
 
-async fn protected(kind: &str) -> Fixture {
+/// Returns the choice that a refusal offers.
+fn confirmation_in(reason: &str) -> String {
+    let (_, rest) = reason.split_once("--allow-unprotected=").unwrap();
+    format!("allow {}", rest.split(' ').next().unwrap())
+}
+
+pub(super) async fn protected(kind: &str) -> Fixture {
     let fixture = with_teams().await;
     let admin = User::admin(&fixture);
     admin.applies(GATEWAYS).await;
@@ -81,9 +87,11 @@ impl User<'_> {
         body: Option<&str>,
     ) -> TestResponse {
         let mut request = self.request(method, path, body);
-        request
-            .headers_mut()
-            .insert("torii-unprotected", choice.parse().unwrap());
+        let (header, value) = match choice.strip_prefix("allow ") {
+            Some(confirmations) => ("torii-confirm", confirmations),
+            None => ("torii-unprotected", choice),
+        };
+        request.headers_mut().insert(header, value.parse().unwrap());
         self.fixture.send(request).await
     }
 
@@ -206,7 +214,12 @@ async fn confirmed_write_closes_nothing_and_is_audited() {
         let fixture = protected(kind).await;
         let admin = User::admin(&fixture);
         admin
-            .stores("allow", "DELETE", &url(kind, "admin"), None)
+            .stores(
+                "allow office.blog:/admin",
+                "DELETE",
+                &url(kind, "admin"),
+                None,
+            )
             .await;
         assert!(!admin.has_closed_requests().await);
         let log = admin.get("/torii/audit").await;
@@ -226,7 +239,7 @@ async fn confirmed_write_lists_every_loss() {
     let body = ["users", "keys"].map(|name| route("HTTPRoute", name, &format!("/admin/{name}")));
     let response = admin
         .choosing(
-            "allow",
+            "allow office.blog",
             "PUT",
             "/torii/resources",
             Some(&body.join("\n---\n")),
@@ -280,7 +293,9 @@ async fn routes_need_confirmation_beside_a_policy_without_effect() {
         let batch = format!("{}\n---\n{document}", route("HTTPRoute", "admin", "/admin"));
         let reason = admin.must_confirm("PUT", PRUNE, Some(&batch)).await;
         assert!(reason.contains(expected), "{reason}");
-        admin.stores("allow", "PUT", PRUNE, Some(&batch)).await;
+        admin
+            .stores(&confirmation_in(&reason), "PUT", PRUNE, Some(&batch))
+            .await;
     }
 }
 
@@ -301,7 +316,9 @@ async fn tenant_neither_sees_nor_lifts_the_policy_of_another() {
         !reason.contains("office") && reason.contains("answer 500"),
         "{reason}"
     );
-    tenant.stores("allow", "DELETE", &path, None).await;
+    tenant
+        .stores(&confirmation_in(&reason), "DELETE", &path, None)
+        .await;
     assert!(admin.has_closed_requests().await);
 }
 

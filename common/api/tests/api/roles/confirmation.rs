@@ -1,0 +1,48 @@
+//! What a refusal shows, and what a confirmation covers.
+
+use super::protection::{protected, route};
+use super::{User, detail};
+
+const APPLY: &str = "/torii/resources";
+
+#[tokio::test]
+async fn confirmation_of_one_path_opens_no_other() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    let docs = route("HTTPRoute", "docs", "/admin/docs");
+    let with_typo = format!("{docs}\n---\n{}", route("HTTPRoute", "admin", "/admn"));
+    let choice = "allow office.blog:/admin/docs";
+    let refused = admin.choosing(choice, "PUT", APPLY, Some(&with_typo)).await;
+    assert_eq!(refused.status, 409);
+    let needed = "--allow-unprotected=office.blog:/admin,office.blog:/admin/docs ";
+    assert!(detail(&refused).contains(needed), "{}", refused.text());
+    admin.stores(choice, "PUT", APPLY, Some(&docs)).await;
+}
+
+#[tokio::test]
+async fn refusal_has_request_rule_and_fix() {
+    let fixture = protected("HTTPRoute").await;
+    let exact = route("HTTPRoute", "admin", "/admin").replace("PathPrefix", "Exact");
+    let refused = User::admin(&fixture).call("PUT", APPLY, Some(&exact)).await;
+    let expected = "For example, GET http://blog.example.com/admin/page1 would go to spec.rules[0] of HTTPRoute www.blog. \
+        To keep the check, keep a protected match for the request, or add that route to the targetRefs of AuthorizationPolicy office.blog.";
+    assert!(detail(&refused).contains(expected), "{}", refused.text());
+}
+
+#[tokio::test]
+async fn review_closes_what_it_can_and_refuses_the_rest() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    for (change, status, text) in [
+        (route("HTTPRoute", "docs", "/admin/docs"), 409, "removes"),
+        (
+            route("HTTPRoute", "admin", "/moved"),
+            200,
+            "closes blog.example.com:80/admin",
+        ),
+    ] {
+        let response = admin.choosing("review", "PUT", APPLY, Some(&change)).await;
+        assert_eq!(response.status, status);
+        assert!(response.text().contains(text), "{}", response.text());
+    }
+}
