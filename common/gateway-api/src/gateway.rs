@@ -158,6 +158,11 @@ impl ListenerOwner {
         let over_budget = reader.objects.budgets.rejection(name, &set.meta.key);
         if over_budget.as_ref().is_none_or(|cause| cause.is_closed()) {
             self.listeners = check(&set.spec.listeners, set, gateway, reader);
+            for (index, why) in forbidden_ports(set, gateway, reader.objects) {
+                // It must not hold the port against another listener either.
+                self.listeners[index].resolved = None;
+                self.listeners[index].reject(why);
+            }
             claims.mark_conflicts(&self.id, &mut self.listeners);
         }
         if let Some(cause) = over_budget {
@@ -257,6 +262,43 @@ impl ListenerOwner {
             ..ObjectStatus::default()
         }
     }
+}
+
+/// Returns the indexes of the listeners whose port the author of a ListenerSet may not use, each with the reason.
+/// Another Gateway or program of the host may need that port.
+pub(crate) fn forbidden_ports(
+    set: &ApiObject<api::ListenerSet>,
+    gateway: &ApiObject<MeshedGateway>,
+    objects: &ApiObjects,
+) -> Vec<(usize, ApiFailure)> {
+    let mut found = Vec::new();
+    let name = &gateway.meta.name;
+    if !objects.sets_of_tenants.contains(&set.meta.key) || set.meta.name.namespace == name.namespace
+    {
+        return found;
+    }
+    for (index, api::Listener { port, .. }) in set.spec.listeners.iter().enumerate() {
+        let is_open = gateway
+            .spec
+            .spec
+            .listeners
+            .iter()
+            .any(|other| other.port == *port);
+        if !is_open
+            && !gateway
+                .spec
+                .tenant_ports
+                .iter()
+                .any(|ports| ports.contains(port))
+        {
+            let message = format!(
+                "spec.listeners[{index}].port: a tenant may use only the ports of Gateway {name}: use one of them, or ask its owner to add {port} to its label {}",
+                api::label::LISTENER_SET_PORTS
+            );
+            found.push((index, ApiFailure::new("PortUnavailable", message)));
+        }
+    }
+    found
 }
 
 fn check<T>(

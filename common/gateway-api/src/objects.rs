@@ -3,9 +3,10 @@
 mod table;
 
 use std::convert::identity;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use torii_ir::tls::CaBundle;
 use torii_ir::{ResourceRef, Source};
 use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata, RetainedMatches};
@@ -88,6 +89,8 @@ pub(crate) struct ConfiguredClass {
 pub(crate) struct MeshedGateway {
     pub(crate) spec: api::Gateway,
     pub(crate) mesh: Arc<str>,
+    /// The ports that the ListenerSets of tenants may add.
+    pub(crate) tenant_ports: Vec<RangeInclusive<u32>>,
     /// What each other namespace may use.
     pub(crate) budget: GatewayCost,
     pub(crate) invalid_budget: Option<BudgetResource>,
@@ -100,6 +103,8 @@ pub(crate) struct ApiObjects {
     pub(crate) gateways: ObjectTable<MeshedGateway>,
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
     pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
+    /// The ListenerSets that a tenant wrote outside Kubernetes. There a port belongs to a whole host.
+    pub(crate) sets_of_tenants: OrdSet<ResourceKey>,
     /// Shared with the store. A route is decoded only while it is resolved.
     pub(crate) routes: OrdMap<Arc<ResourceKey>, Arc<Resource>>,
     pub(crate) grants: ObjectTable<api::ReferenceGrant>,
@@ -226,6 +231,10 @@ impl ApiObjects {
                 let new = change.decode::<api::Gateway, _>(resource, |spec| MeshedGateway {
                     spec,
                     mesh: mesh.unwrap_or("default").into(),
+                    tenant_ports: resource
+                        .and_then(|gateway| gateway.label(api::label::LISTENER_SET_PORTS))
+                        .and_then(|ports| api::acceptance::parse_ports(ports).ok())
+                        .unwrap_or_default(),
                     budget: resource
                         .map(|gateway| GatewayCost::limit(&gateway.labels))
                         .unwrap_or_default(),
@@ -296,6 +305,11 @@ impl ApiObjects {
         resource: Option<&Resource>,
         change: &mut ObjectChange,
     ) {
+        if resource.is_some_and(|set| edge::is_tenant(set) && set.label(label::CLUSTER).is_none()) {
+            self.sets_of_tenants.insert(key.clone());
+        } else {
+            self.sets_of_tenants.remove(key);
+        }
         let new = change.decode::<api::ListenerSet, _>(resource, |spec| spec);
         for (set, is_current) in self
             .listener_sets

@@ -63,6 +63,11 @@ pub struct ResolvedWrite<'a> {
 }
 
 impl ResolvedWrite<'_> {
+    /// Returns why a ListenerSet may not have one of its ports after the write.
+    pub fn forbidden_port(&self, set: &ResourceKey) -> Option<String> {
+        self.after.resolver.forbidden_port(set)
+    }
+
     /// Returns an object that the write puts over a budget, or further over it. Only the namespaces of `changed` count.
     pub fn over_budget(
         &self,

@@ -36,7 +36,7 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 13] = [
+const USER_LABELS: [&str; 14] = [
     OWNER,
     label::ZONES,
     NAMESPACES_LABEL,
@@ -46,6 +46,7 @@ const USER_LABELS: [&str; 13] = [
     label::SYSTEM_RESOLVER,
     gateway_api::label::ALLOW_EXTERNAL_NAME,
     gateway_api::label::ALLOW_UNPROTECTED,
+    gateway_api::label::LISTENER_SET_PORTS,
     BudgetResource::Config.label(),
     BudgetResource::Regex.label(),
     BudgetResource::Listeners.label(),
@@ -162,6 +163,14 @@ pub fn check(
             );
         } else if !matches!(value, "true" | "false") {
             violations.add(label_path(label), "must be 'true' or 'false'");
+        }
+    }
+    if let Some(ports) = user_labels.get(gateway_api::label::LISTENER_SET_PORTS) {
+        let path = label_path(gateway_api::label::LISTENER_SET_PORTS);
+        if descriptor.name != "Gateway" {
+            violations.add(path, "applies only to a Gateway: remove it");
+        } else if let Err(reason) = gateway_api::acceptance::parse_ports(ports) {
+            violations.add(path, reason);
         }
     }
     for resource in BudgetResource::ALL {

@@ -75,6 +75,7 @@ pub(crate) fn admit(
     };
     let is_limited = || {
         EDGE_KINDS.contains(&resource.key.kind.as_str())
+            || resource.key.kind.as_str() == "ListenerSet"
             || !ordered_secrets(&resource.key, &resource.spec).is_empty()
     };
     // An administrator who applies the output of `torii get` must not thereby allow its URLs and targets.

@@ -83,7 +83,7 @@ pub(crate) fn review(
     let index = api.protection.index(view);
     let resolved = index.resolve(&write.versions);
     if checks_budgets {
-        check_budgets(view, &resolved, &write.versions, can_read)?;
+        check_shares(view, &resolved, &write.versions, can_read)?;
     }
     if !checks_restrictions {
         return Ok(Removals::default());
@@ -168,9 +168,10 @@ pub(crate) fn review(
     })
 }
 
-/// Returns 409 with the cost, the limit and who can raise it. Concurrent writes can each pass, and the zones
+/// Checks what namespaces take of the Gateways of others. Returns 409 with the port, or with the cost, the
+/// limit and who can raise it. Concurrent writes can each pass, and the zones
 /// then reject the newer.
-fn check_budgets(
+fn check_shares(
     view: &View,
     resolved: &ResolvedWrite<'_>,
     versions: &Versions,
@@ -181,6 +182,13 @@ fn check_budgets(
         let both = view.get(key).zip(new.as_ref());
         both.is_none_or(|(old, new)| old.spec != new.spec || old.labels != new.labels)
     });
+    for (key, _) in &changed {
+        if let Some(cause) = resolved.forbidden_port(key) {
+            return Err(Problem::conflict(format!(
+                "{key}: {cause}. Nothing was stored"
+            )));
+        }
+    }
     let Some((key, cause)) = resolved.over_budget(&changed) else {
         return Ok(());
     };

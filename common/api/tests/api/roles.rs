@@ -11,6 +11,7 @@ mod prune;
 mod quota;
 mod reads;
 mod staged_secrets;
+mod tenant_limits;
 mod writes;
 
 use axum::body::Body;

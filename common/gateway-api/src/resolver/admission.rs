@@ -11,6 +11,7 @@ use super::{GatewayResolver, ResolverChanges};
 use crate::backend::FoundService;
 use crate::budget::{ACME_CERTIFICATE, DATA_KINDS, LISTENER_KINDS, OverBudget};
 use crate::edge::ResolvedPolicy;
+use crate::gateway::forbidden_ports;
 use crate::model::{ResolvedListener, ResolvedRoute, RouteKind};
 use crate::route::ListenerKey;
 
@@ -109,6 +110,16 @@ impl AdmissionResolver {
     ) -> Option<(ResourceKey, OverBudget)> {
         let budgets = &self.resolver.objects.budgets;
         budgets.check_write(&after.resolver.objects.budgets, changes)
+    }
+
+    /// Returns why a ListenerSet may not have one of its ports.
+    pub fn forbidden_port(&self, set: &ResourceKey) -> Option<String> {
+        let objects = &self.resolver.objects;
+        let gateway = objects
+            .gateways
+            .get(&objects.parents.get(set)?.gateway_key)?;
+        let forbidden = forbidden_ports(objects.listener_sets.get(set)?, gateway, objects);
+        forbidden.into_iter().next().map(|(_, why)| why.message)
     }
 
     /// Returns the listeners of a Gateway or ListenerSet, if the object exists.

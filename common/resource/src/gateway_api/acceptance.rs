@@ -1,5 +1,7 @@
 //! The decisions about routes that validation and the resolver have in common.
 
+use std::ops::RangeInclusive;
+
 use super::{BackendRef, Filter, HttpBackendRef, KubernetesNamespace, NamespaceSelection};
 use crate::hostname::covers;
 use crate::re2;
@@ -111,4 +113,20 @@ pub fn host_edit(filter: &Filter, is_grpc: bool) -> Option<(String, String)> {
 /// Returns whether a header name is that of the Host header.
 pub fn is_host(name: &str) -> bool {
     name.eq_ignore_ascii_case("host") || name == ":authority"
+}
+
+/// Parses the value of the label `torii.io/listener-set-ports`: ports or ranges, separated by `_`.
+///
+/// # Errors
+/// Returns the form that it must have.
+pub fn parse_ports(text: &str) -> Result<Vec<RangeInclusive<u32>>, &'static str> {
+    let mut ranges = Vec::new();
+    for part in text.split('_') {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        match (first.parse::<u16>(), last.parse::<u16>()) {
+            (Ok(first), Ok(last)) if first <= last => ranges.push(first.into()..=last.into()),
+            _ => return Err("must be ports or ranges, separated by '_', such as 8443_9000-9099"),
+        }
+    }
+    Ok(ranges)
 }

@@ -26,6 +26,8 @@ pub mod label {
     /// On a restriction: a new value confirms that the requests which it has lost, or loses in the same
     /// write, may be served without it.
     pub const ALLOW_UNPROTECTED: &str = "torii.io/allow-unprotected";
+    /// On a Gateway: the other ports that the ListenerSets of tenants may use, such as `8443_9000-9099`.
+    pub const LISTENER_SET_PORTS: &str = "torii.io/listener-set-ports";
     /// On a GatewayClass: `true` lets the routes of its Gateways use Services of the type `ExternalName`,
     /// and lets tenants use hosts as backends.
     pub const ALLOW_EXTERNAL_NAME: &str = "torii.io/allow-external-name";

@@ -1,0 +1,38 @@
+//! What a tenant may not make a shared host do.
+
+use super::{User, role_for, with_teams};
+
+const GATEWAY: &str = "{type: Gateway, name: edge.infra, labels: {}, spec: {gatewayClassName: torii-global, allowedListeners: {namespaces: {from: All}}, listeners: [{name: web, port: 80, protocol: HTTP}]}}";
+
+fn may_write(kind: &str) -> String {
+    role_for(
+        "jo",
+        &format!("[{{types: [{kind}], access: [READ, CREATE, UPDATE]}}]"),
+    )
+}
+
+#[tokio::test]
+async fn listener_set_gets_only_ports_that_its_gateway_allows() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    admin.applies(GATEWAY).await;
+    admin.applies(&may_write("ListenerSet")).await;
+    let set = |port: u16| {
+        format!(
+            "{{type: ListenerSet, name: more.shop, spec: {{parentRef: {{name: edge, namespace: infra}}, listeners: [{{name: a, port: {port}, protocol: HTTP, hostname: shop.example.com}}]}}}}"
+        )
+    };
+    let tenant = User::new(&fixture, "jo", &[]);
+    tenant.applies(&set(80)).await;
+    let refused = tenant.apply(&set(9090)).await;
+    assert!(
+        refused
+            .text()
+            .contains("spec.listeners[0].port: a tenant may use only"),
+        "{}",
+        refused.text()
+    );
+    let labels = "labels: {torii.io/listener-set-ports: '8443_9000-9099'}";
+    admin.applies(&GATEWAY.replace("labels: {}", labels)).await;
+    tenant.applies(&set(9090)).await;
+}
