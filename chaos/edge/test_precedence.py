@@ -42,7 +42,7 @@ def test_protected_expression_is_refused_in_another_letter_case(site):
     admin, *others = protected(site)
     admin["spec"]["rules"][0]["matches"] = [{"path": {"type": "RegularExpression", "value": r".*\.php"}}]
     site.serve(site.route("app"), admin, *others)
-    expected = {"/a.php": 401, "/a.PHP": 400, "/a.PHP?.php": 400, "/A.html": 200}
+    expected = {"/a.php": 401, "/a.PHP": 400, "/a.PHP?.php": 400, "/a.php/": 400, "/A.html": 200}
     assert {path: site.status(path) for path in expected} == expected
 
 

@@ -1,25 +1,63 @@
-//! Finds the files that a policy makes proxies write. A tenant need not own the host of its proxies.
+//! Finds the files and addresses to which a resource makes proxies send logs, traces and metrics. A tenant need
+//! not own the host of its proxies, and chooses the text that they send.
 
-use prost::Message as _;
-use torii_proto::kuma::mesh::v1alpha1::HealthCheck;
+use serde_json::Value;
 
-use crate::edge::ClientTrafficPolicy;
-use crate::json_kind::JsonKind as _;
-use crate::kinds::{MeshAccessLog, MeshHealthCheck};
-use crate::meta::Resource;
-use crate::validation::check_root;
+use crate::format::universal;
+use crate::meta::{Resource, label};
+use crate::validation::{FieldChecker, check_root};
 use crate::violation::Violations;
 
-const REASON: &str = "is a file on the proxy's host, which a tenant may not write: use /dev/stdout";
+/// The kinds that have such fields.
+const KINDS: [&str; 7] = [
+    "ClientTrafficPolicy",
+    "HealthCheck",
+    "Mesh",
+    "MeshAccessLog",
+    "MeshHealthCheck",
+    "MeshMetric",
+    "MeshTrace",
+];
+const FILE_REASON: &str =
+    "is a file on the proxy's host, which a tenant may not write: use /dev/stdout";
+const ADDRESS_REASON: &str = "can be any server that the proxy's host reaches: a tenant may name only a Service of its namespace, as NAME.NAMESPACE.svc, or a backendRef";
 
-/// Returns the fields of a policy that name a log file. Only an administrator may write those. A spec
-/// that cannot be decoded has none.
+/// Returns the fields that name a log file, or a collector outside the resource's namespace. Only an
+/// administrator may write those. A spec that cannot be decoded has none.
 pub fn log_files(resource: &Resource) -> Violations {
+    if !KINDS.contains(&resource.key.kind.as_str()) {
+        return Violations::new();
+    }
+    let document = universal::to_json(resource).unwrap_or_default();
+    let namespace = resource.label(label::NAMESPACE);
     check_root(|checker| {
-        for (field, path) in log_paths(resource).unwrap_or_default() {
-            checker.reject_if(is_file(&path), &field, REASON);
+        for part in ["spec", "conf", "logging", "tracing"] {
+            check(&document[part], part, namespace, &mut checker.at(part));
         }
     })
+}
+
+/// Goes by the names of the fields, so that a new place for a backend needs no rule of its own.
+fn check(value: &Value, parent: &str, namespace: Option<&str>, checker: &mut FieldChecker<'_>) {
+    if let Value::Array(items) = value {
+        return checker.each("", items, |item, checker| {
+            check(item, parent, namespace, checker)
+        });
+    }
+    for (name, field) in value.as_object().into_iter().flatten() {
+        match (parent, name.as_str(), field.as_str()) {
+            ("file" | "accessLog" | "conf", "path", Some(path))
+            | (_, "eventLogPath", Some(path)) => {
+                checker.reject_if(is_file(path), name, FILE_REASON);
+            }
+            // The proxy only scrapes these.
+            (_, "applications", _) => {}
+            (_, "address" | "endpoint" | "url", Some(address)) => {
+                checker.reject_if(!is_in(address, namespace), name, ADDRESS_REASON);
+            }
+            _ => check(field, name, namespace, &mut checker.at(name)),
+        }
+    }
 }
 
 /// Returns whether a log path is set to anything but the proxy's own output.
@@ -27,36 +65,16 @@ pub(super) fn is_file(path: &str) -> bool {
     !matches!(path, "" | "/dev/stdout" | "/dev/stderr")
 }
 
-/// Returns `(field, path)` for each log of a policy.
-fn log_paths(resource: &Resource) -> Option<Vec<(String, String)>> {
-    let spec: &[u8] = &resource.spec;
-    let mut paths = Vec::new();
-    match resource.key.kind.as_str() {
-        "ClientTrafficPolicy" => {
-            let log = ClientTrafficPolicy::decode(spec).ok()?.access_log?;
-            paths.push(("spec.accessLog.path".to_owned(), log.path?));
-        }
-        "HealthCheck" => {
-            let conf = HealthCheck::decode(spec).ok()?.conf?;
-            paths.push(("conf.eventLogPath".to_owned(), conf.event_log_path));
-        }
-        "MeshAccessLog" => {
-            let policy = MeshAccessLog::decode(spec).ok()?;
-            for (field, backend) in policy.backends() {
-                if let Some(file) = &backend.file {
-                    paths.push((format!("{field}.file.path"), file.path.clone()));
-                }
-            }
-        }
-        "MeshHealthCheck" => {
-            let policy = MeshHealthCheck::decode(spec).ok()?;
-            for (index, item) in policy.to.into_iter().enumerate() {
-                if let Some(path) = item.default.event_log_path {
-                    paths.push((format!("spec.to[{index}].default.eventLogPath"), path));
-                }
-            }
-        }
-        _ => {}
-    }
-    Some(paths)
+/// Returns whether `HOST:PORT` or a URL is empty, or names a Service of the namespace.
+fn is_in(address: &str, namespace: Option<&str>) -> bool {
+    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let authority = rest.split('/').next().unwrap_or_default();
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => host,
+        _ => authority,
+    };
+    let labels: Vec<_> = host.trim_end_matches(".cluster.local").split('.').collect();
+    address.is_empty()
+        || crate::hostname::normalize(host).is_some()
+            && matches!(labels[..], [_, of_service, "svc"] if Some(of_service) == namespace)
 }

@@ -165,6 +165,8 @@ pub struct TargetRefPolicy {
     pub invalid: Option<Violations>,
     /// The paths of the fields that this version does not know.
     pub unknown_fields: Vec<String>,
+    /// Whether it is from a cluster, where nobody has refused the files and collectors that it names.
+    pub(super) is_only_for_pods: bool,
     rank: PolicyRank,
     encoded: Bytes,
     spec: Option<Box<dyn Any + Send + Sync>>,
@@ -205,6 +207,9 @@ impl TargetRefPolicy {
             kind: K::DESCRIPTOR.name,
             identity,
             rank: rank(resource, &target, origin, role),
+            is_only_for_pods: resource.label(label::CLUSTER).is_some()
+                && matches!(role, PolicyRole::Consumer | PolicyRole::WorkloadOwner)
+                && !crate::namespace::log_files(resource).is_empty(),
             origin,
             role,
             target,

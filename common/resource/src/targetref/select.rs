@@ -25,7 +25,7 @@ pub enum ProxyRole<'a> {
 /// The properties of a proxy that policies select.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxyAttributes<'a> {
-    /// The Dataplane. Only the namespace of a builtin gateway matters.
+    /// The Dataplane. Only the namespace and the cluster of a builtin gateway matter.
     pub identity: &'a ResourceIdentity,
     /// The zone of the proxy.
     pub zone: &'a str,
@@ -95,7 +95,15 @@ impl TargetRefPolicy {
             PolicyRole::System => self.is_visible_in(proxy.zone),
             PolicyRole::Consumer | PolicyRole::WorkloadOwner => {
                 let namespace = proxy.namespace();
+                // The proxies of a Gateway can run on a host that its namespace does not own.
+                let is_pod = proxy.identity.namespace() == namespace
+                    && proxy
+                        .identity
+                        .labels
+                        .get(crate::meta::label::CLUSTER)
+                        .is_some();
                 namespace.is_some_and(|namespace| self.is_local_to(namespace, proxy.zone))
+                    && (is_pod || !self.is_only_for_pods)
             }
         }
     }

@@ -44,7 +44,7 @@ struct BoundListener {
 pub(super) struct GatewayGroup {
     name: Arc<str>,
     tags: Arc<Tags>,
-    /// Has only the namespace of the members.
+    /// Has only the namespace of the members, and whether they are in a cluster.
     identity: ResourceIdentity,
     ipv6: bool,
     loopback: bool,
@@ -82,7 +82,8 @@ impl GatewayGroup {
                 labels: proxy
                     .namespace
                     .iter()
-                    .map(|name| (label::NAMESPACE, name))
+                    .map(|name| (label::NAMESPACE, name.as_str()))
+                    .chain(proxy.is_pod.then_some((label::CLUSTER, "")))
                     .collect(),
             },
             target_ref_services: BTreeSet::new(),
@@ -115,6 +116,7 @@ impl GatewayGroup {
             name.push('\n');
         }
         name.extend(proxy.namespace.as_deref());
+        name.extend(proxy.is_pod.then_some("\npod"));
         Arc::from(name)
     }
 

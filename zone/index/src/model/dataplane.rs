@@ -35,6 +35,8 @@ pub struct GatewayProxy {
     pub tags: Tags,
     /// The Kubernetes namespace of the pod, if any.
     pub namespace: Option<String>,
+    /// Whether it runs in a cluster. The service of a Gateway has a namespace wherever its proxies run.
+    pub is_pod: bool,
     /// The `kuma.io/workload` label, if any.
     pub workload: Option<String>,
     /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
@@ -270,6 +272,7 @@ impl IndexedDataplane {
                         .and_then(|service| tags::service_namespace(service))
                         .or_else(|| resource.label(label::NAMESPACE))
                         .map(str::to_owned),
+                    is_pod: resource.label(label::CLUSTER).is_some(),
                     workload: resource.label(label::WORKLOAD).map(str::to_owned),
                     admin_port: admin_port(&networking),
                     connection,

@@ -36,3 +36,38 @@ async fn listener_set_gets_only_ports_that_its_gateway_allows() {
     admin.applies(&GATEWAY.replace("labels: {}", labels)).await;
     tenant.applies(&set(9090)).await;
 }
+
+#[tokio::test]
+async fn logs_and_traces_go_only_to_services_of_their_namespace() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    admin.applies(&may_write("MeshAccessLog, MeshTrace")).await;
+    let tenant = User::new(&fixture, "jo", &[]);
+    for (kind, part) in [
+        (
+            "MeshAccessLog",
+            "rules: [{default: {backends: [{type: Tcp, tcp: {address: 'HOST:5000'}}]}}]",
+        ),
+        (
+            "MeshTrace",
+            "default: {backends: [{type: Zipkin, zipkin: {url: 'http://HOST:9411/api/v2/spans'}}]}",
+        ),
+    ] {
+        let policy = |host: &str| {
+            let part = part.replace("HOST", host);
+            format!(
+                "{{apiVersion: kuma.io/v1alpha1, kind: {kind}, metadata: {{name: sink, namespace: shop}}, spec: {{{part}}}}}"
+            )
+        };
+        for host in ["127.0.0.1", "logs.bank.svc", "logs.shop.svc.example.com"] {
+            let refused = tenant.apply(&policy(host)).await;
+            assert!(
+                refused.text().contains("a tenant may name only"),
+                "{}",
+                refused.text()
+            );
+        }
+        tenant.applies(&policy("logs.shop.svc")).await;
+        admin.applies(&policy("127.0.0.1")).await;
+    }
+}
