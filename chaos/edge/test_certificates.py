@@ -272,14 +272,14 @@ def test_route_keeps_certificate_until_wildcard_is_issued(deployment, start_pebb
 
 
 class Tenant:
-    """A user who may write routes, listeners and certificates in the namespace `team`, for shop.example.com."""
+    """A user who may write routes, listeners and certificates in the namespace `team`, for shop.example.com and its subdomains."""
 
     def __init__(self, deployment):
         self.deployment = deployment
         self.documents = []
         types = ["HTTPRoute", "ListenerSet", "ACMECertificate", "TLSSecret", "OpaqueSecret"]
         role = {"type": "AccessRole", "name": "team", "rules": [{"types": types, "access": ["READ", "CREATE", "UPDATE", "DELETE", "USE"]}]}
-        binding = {"subjects": [{"type": "User", "name": "team"}], "roles": ["team"], "scope": {"namespaces": ["team"], "hostnames": [HOST]}}
+        binding = {"subjects": [{"type": "User", "name": "team"}], "roles": ["team"], "scope": {"namespaces": ["team"], "hostnames": [HOST, f"*.{HOST}"]}}
         deployment.torii("apply", "-f", "-", documents=[role, {"type": "AccessRoleBinding", "name": "team", **binding}])
         self.token = deployment.torii("generate", "user-token", "--name=team")
 
@@ -319,12 +319,13 @@ def test_tenant_orders_only_its_names_with_its_key(deployment, start_pebble, nam
 
     tenant.apply(certificate())
     tenant.wait_for_problem("Secret team/tsig: not found")
-    tenant.apply(certificate(dns01={"webhook": {"url": "https://localhost", "secretRef": {"name": "tsig"}}}))
-    tenant.wait_for_problem("only an administrator")
-    # The key could prove the wildcard.
-    tenant.apply(certificate([HOST, "*.example.com"]))
+    webhook = {"webhook": {"url": "https://localhost", "secretRef": {"name": "tsig"}}}
+    assert "only an administrator" in tenant.try_apply(certificate(dns01=webhook)).stderr
+    assert "not allowed" in tenant.try_apply(certificate([HOST, "*.example.com"])).stderr
+    # The role allows this wildcard and the key could prove it, but no listener serves it.
+    tenant.apply(certificate([HOST, f"*.{HOST}"]))
     tenant.apply(key)
-    tenant.wait_for_problem("does not serve *.example.com")
+    tenant.wait_for_problem(f"does not serve *.{HOST}")
     wait_until(lambda: "no Gateway confirms" in deployment.torii("get", "acmestatus", "tls", "-n", "team", "-o=json"), 90, interval=1)
     assert "Added order" not in pebble.log.read_text()
     tenant.apply(certificate(dns01={**dns01, "resolver": "127.0.1.1"}))

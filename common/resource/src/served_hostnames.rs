@@ -8,6 +8,7 @@ use serde::Deserialize;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::conf::Route;
 
+use crate::edge::ACMECertificate;
 use crate::hostname::{covers, normalize};
 use crate::json_kind::JsonKind as _;
 use crate::kind::Kind as _;
@@ -26,6 +27,7 @@ fn finder(kind: &str) -> Option<Finder> {
     Some(match kind {
         "HTTPRoute" | "GRPCRoute" | "TLSRoute" => of_route,
         "Gateway" | "ListenerSet" => of_listeners,
+        "ACMECertificate" => of_certificate,
         "MeshGateway" => of_mesh_gateway,
         "MeshGatewayRoute" => of_mesh_gateway_route,
         "MeshHTTPRoute" => of_mesh_http_route,
@@ -62,6 +64,11 @@ fn of_route(spec: &[u8]) -> Option<Vec<String>> {
         hostnames: Vec<String>,
     }
     Some(serde_json::from_slice::<Spec>(spec).ok()?.hostnames)
+}
+
+fn of_certificate(spec: &[u8]) -> Option<Vec<String>> {
+    let certificate = ACMECertificate::decode(spec).ok()?;
+    Some([certificate.dns_names, certificate.route_hostnames].concat())
 }
 
 fn of_listeners(spec: &[u8]) -> Option<Vec<String>> {

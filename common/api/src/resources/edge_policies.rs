@@ -94,6 +94,13 @@ pub(crate) fn admit(
         violations = namespace::proxy_operators(resource);
         violations.extend(namespace::log_files(resource));
     }
+    // What only a tenant may not order depends on the label.
+    if resource.key.kind.as_str() == "ACMECertificate"
+        && let Err(cause) = edge::ACMECertificate::parse(resource)
+    {
+        let (field, reason) = cause.split_once(": ").unwrap_or(("spec", &cause));
+        violations.add(field, reason);
+    }
     if violations.is_empty() {
         Ok(())
     } else {

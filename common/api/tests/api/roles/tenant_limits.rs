@@ -71,3 +71,33 @@ async fn logs_and_traces_go_only_to_services_of_their_namespace() {
         admin.applies(&policy("127.0.0.1")).await;
     }
 }
+
+#[tokio::test]
+async fn certificate_needs_own_names_and_no_webhook() {
+    let fixture = with_teams().await;
+    let rules = "[{types: [ACMECertificate], hostnames: [shop.example.com], access: [READ, CREATE]}, {types: [TLSSecret, OpaqueSecret], access: [CREATE, UPDATE, USE]}]";
+    User::admin(&fixture).applies(&role_for("jo", rules)).await;
+    let tenant = User::new(&fixture, "jo", &[]);
+    let certificate = |name: &str, more: &str| {
+        format!(
+            "{{type: ACMECertificate, name: site.shop, spec: {{dnsNames: [{name}], secretName: site, acceptTerms: true{more}}}}}"
+        )
+    };
+    assert_eq!(
+        tenant
+            .apply(&certificate("bank.example.com", ""))
+            .await
+            .status,
+        403
+    );
+    let webhook = ", dns01: {webhook: {url: 'https://dns.example.com', secretRef: {name: key}}}";
+    let refused = tenant
+        .apply(&certificate("shop.example.com", webhook))
+        .await;
+    assert!(
+        refused.text().contains("may use a webhook"),
+        "{}",
+        refused.text()
+    );
+    tenant.applies(&certificate("shop.example.com", "")).await;
+}
