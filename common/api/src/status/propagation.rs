@@ -10,7 +10,7 @@ use futures::{StreamExt as _, stream};
 use torii_api_types::status::{
     ControlPlaneRole, ProblemCode, PropagationStatus, ReportedProblem, ServedState, WaitRequest,
 };
-use torii_auth::{Action, Identity, Validity};
+use torii_auth::{AccessVerb, Action, Identity, Target, Validity};
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::{Kind as _, Resource, ResourceKey, Revision, mesh_ca, registry};
 use torii_runtime::clock;
@@ -243,9 +243,14 @@ impl Wait {
             None => {}
         }
         let permissions = self.api.permissions(&self.caller);
+        // A team may write its Secrets without reading them. The result shows nothing of their content.
+        let can_follow = |resource: &Resource| {
+            permissions.can_read(resource)
+                || permissions.allows(AccessVerb::Update, &Target::read(resource))
+        };
         let is_hidden = resources
             .values()
-            .any(|(resource, _)| !permissions.can_read(resource));
+            .any(|(resource, _)| !can_follow(resource));
         // A Secret or ConfigMap is in effect when the policies that read it are.
         let readers: Vec<_> = resources
             .iter()
@@ -266,7 +271,7 @@ impl Wait {
         let is_rotation = resources.keys().any(|key| has_valid_next_ca(view, key));
         let scopes: Vec<_> = resources
             .into_values()
-            .filter(|(resource, _)| permissions.can_read(resource))
+            .filter(|(resource, _)| can_follow(resource))
             .map(|(resource, write)| {
                 let scope = ResourceScope::new(&resource, role);
                 let is_ca = is_updated_ca(view, &resource);
