@@ -17,6 +17,9 @@ use crate::{Evidence, ResourceScope};
 
 mod delivery;
 mod kuma;
+mod reach;
+
+use reach::ConfinedChange;
 
 /// Maximum number of older errors that are repeated as warnings.
 const MAX_OLDER_ERRORS: usize = 10;
@@ -165,6 +168,7 @@ impl Change {
         self.add_other_problems(
             &mut verdict,
             others.filter(|problem| may_be_caused(problem)),
+            ConfinedChange::of(self, evidence).as_ref(),
         );
         for zone in &zones {
             self.add_zone(&mut verdict, evidence, zone);
@@ -401,6 +405,7 @@ impl Change {
         &self,
         verdict: &mut Verdict<'_>,
         problems: impl Iterator<Item = &'a ReportedProblem>,
+        confined: Option<&ConfinedChange<'_>>,
     ) {
         // A user who deletes a gateway, route or mesh expects what depended on it to be unserved.
         let removes_traffic = self.changed().any(|(scope, write)| {
@@ -436,6 +441,7 @@ impl Change {
                 continue;
             }
             let is_caused = match category {
+                _ if confined.is_some_and(|change| !change.reaches(problem)) => false,
                 _ if problem.code == ProblemCode::BackendUnverified => changes_backends,
                 _ if is_rerun || self.known.is_none() || self.is_known(problem) => false,
                 // The counters are from before the change.

@@ -159,3 +159,28 @@ fn kuma_zone_does_not_confirm_resource_that_is_not_synced() {
         assert!(!status.done, "{status:?}");
     }
 }
+
+#[test]
+fn error_of_another_namespace_does_not_fail_a_wait() {
+    let secret = parse("{type: OpaqueSecret, name: keys.bank, spec: {data: {}}}");
+    for (route, is_related, is_caused) in [
+        ("app.shop", false, false),
+        ("app.shop", true, true),
+        ("app.bank", false, true),
+    ] {
+        let mut problem = error(
+            ProblemCode::InvalidMtls,
+            &ResourceKey::new("HTTPRoute", "", route),
+        );
+        problem
+            .related
+            .extend(is_related.then(|| secret.key.clone()));
+        let reports = Reports::new([east_with_problem(problem)]);
+        let written = vec![(reports.scope(&secret), WriteKind::Changed)];
+        let revision = secret.modified.revision.0;
+        let status = reports.propagation(&Change::new(revision, written, Some(&[]), false));
+        let mut errors = status.problems.iter().filter(|problem| problem.is_error());
+        let is_blamed = errors.any(|problem| problem.code == ProblemCode::InvalidMtls);
+        assert_eq!(is_blamed, is_caused, "{route}: {status:?}");
+    }
+}
