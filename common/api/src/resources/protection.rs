@@ -1,6 +1,7 @@
 //! The one admission of gateways, routes and policies. It resolves a write, and refuses one that exceeds a
 //! budget or weakens a restriction as a side effect, or it closes the requests (decision 050).
 
+mod certificates;
 mod refusal;
 mod state;
 
@@ -64,6 +65,10 @@ pub(crate) fn review(
     // Kubernetes has already stored what `torii-kube` writes.
     let is_forwarded = can_close && choice == OnUnprotected::Close && permissions.is_admin();
 
+    let mut removals = Removals::default();
+    if !is_forwarded {
+        removals.side_effects = certificates::expired_replacements(view, &proposal.changes);
+    }
     let write = api.protection.read(view, &proposal.changes);
     if write.changes_routing {
         // Without restrictions, only a new one can make this write matter.
@@ -78,7 +83,7 @@ pub(crate) fn review(
     // Only a stored object gets a status, so the zone reports the budgets of those.
     let checks_budgets = write.has_shared_gateway && !is_forwarded;
     if !checks_restrictions && !checks_budgets {
-        return Ok(Removals::default());
+        return Ok(removals);
     }
     let index = api.protection.index(view);
     let resolved = index.resolve(&write.versions);
@@ -86,7 +91,7 @@ pub(crate) fn review(
         check_shares(view, &resolved, &write.versions, can_read)?;
     }
     if !checks_restrictions {
-        return Ok(Removals::default());
+        return Ok(removals);
     }
     let context = WriteContext {
         now: write.now,
@@ -162,10 +167,9 @@ pub(crate) fn review(
     proposal
         .changes
         .extend(api.protection.changes(view, decision.retained));
-    Ok(Removals {
-        deliberate: deliberate.into_iter().collect(),
-        side_effects: side_effects.into_iter().collect(),
-    })
+    removals.deliberate.extend(deliberate);
+    removals.side_effects.extend(side_effects);
+    Ok(removals)
 }
 
 /// Checks what namespaces take of the Gateways of others. Returns 409 with the port, or with the cost, the

@@ -150,6 +150,12 @@ impl ServerCertificate {
         Some(validity.not_before.timestamp()).filter(|start| is_valid && now < *start)
     }
 
+    /// Returns whether the leaf has expired at `now`, in Unix seconds.
+    pub fn is_expired(&self, now: i64) -> bool {
+        self.validity()
+            .is_some_and(|validity| validity.not_after.timestamp() < now)
+    }
+
     /// Checks this certificate against the last known good version that the zone has kept.
     ///
     /// # Errors

@@ -46,3 +46,29 @@ async fn review_closes_what_it_can_and_refuses_the_rest() {
         assert!(response.text().contains(text), "{}", response.text());
     }
 }
+
+#[tokio::test]
+async fn expired_certificate_replaces_a_valid_one_only_if_confirmed() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    let day = std::time::Duration::from_secs(86_400);
+    let start = jiff::Timestamp::now() - 40 * day;
+    let ca = torii_auth::tls::Ca::generate("test", start).unwrap();
+    let [expired, valid] = [20, 60].map(|days| {
+        let issued = ca.issue("a", ["a.test"], days * day, start).unwrap();
+        let spec =
+            serde_json::json!({"certificate": issued.certificate_pem, "key": issued.key_pem});
+        serde_json::json!({"type": "TLSSecret", "name": "site.blog", "spec": spec}).to_string()
+    });
+    admin.applies(&expired).await;
+    admin.applies(&valid).await;
+    let refused = admin.call("PUT", APPLY, Some(&expired)).await;
+    assert!(
+        detail(&refused).contains("with an expired one"),
+        "{}",
+        refused.text()
+    );
+    admin
+        .stores("allow site.blog", "PUT", APPLY, Some(&expired))
+        .await;
+}
