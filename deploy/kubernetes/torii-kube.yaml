@@ -165,6 +165,11 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: ["*"]
+      # Only to keep protected requests from opening. Nothing else about these objects is checked.
+      - apiGroups: [gateway.networking.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE, DELETE]
+        resources: [gateways, grpcroutes, httproutes, listenersets, tcproutes, tlsroutes]
 ---
 # Injects sidecars into new pods. While the webhook is unavailable, pods that need a sidecar cannot be created.
 apiVersion: admissionregistration.k8s.io/v1

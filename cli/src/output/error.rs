@@ -67,6 +67,7 @@ mod tests {
                     location: String::new(),
                 },
             ],
+            confirmation: None,
         })));
         insta::assert_snapshot!(render(&failure, false), @r"
         error: Could not process a resource: Resource is not valid

@@ -20,6 +20,8 @@ pub struct ProblemDetails {
     pub detail: String,
     /// Invalid fields.
     pub parameters: Vec<InvalidParameter>,
+    /// What a write must [confirm](Confirmations), if it was refused only for its side effects.
+    pub confirmation: Option<String>,
 }
 
 /// An invalid field.
@@ -40,6 +42,11 @@ impl ProblemDetails {
         match serde_json::from_slice::<ProblemDocument>(body) {
             Ok(document) => Self {
                 status,
+                confirmation: document
+                    .invalid_parameters
+                    .iter()
+                    .find(|entry| entry.field == Confirmations::HEADER)
+                    .map(|entry| entry.reason.clone()),
                 title: document.title,
                 detail: if document.detail.is_empty() {
                     document.details
@@ -66,6 +73,7 @@ impl ProblemDetails {
             .unwrap_or("Unknown status");
         Self {
             status,
+            confirmation: None,
             title: format!("{status} {reason}"),
             detail: String::from_utf8_lossy(body)
                 .chars()

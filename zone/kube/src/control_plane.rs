@@ -19,7 +19,7 @@ use torii_api_types::watch::WatchEvent;
 use torii_auth::DataplaneRole;
 use torii_client::context::ControlPlaneTarget;
 use torii_client::{ApplyOptions, ClientError, ProblemDetails, RestClient};
-use torii_resource::edge::OnUnprotected;
+use torii_resource::edge::{Confirmations, OnUnprotected};
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
@@ -116,6 +116,28 @@ impl ControlPlaneClient {
             .apply_with(object, &options, |_, _| String::new())
             .await?;
         Ok(())
+    }
+
+    /// Returns a client whose dry runs fail for the losses that a zone cannot close, except `confirmations`.
+    pub(crate) fn reviewing(&self, confirmations: Confirmations) -> Self {
+        let rest = self.rest.clone().with_unprotected(OnUnprotected::Review);
+        Self {
+            rest: rest.with_confirmations(confirmations),
+            leadership: self.leadership.clone(),
+        }
+    }
+
+    /// Fails if a [reviewing](Self::reviewing) client's delete would. It deletes nothing.
+    pub(crate) async fn dry_run_delete(&self, key: ResourceKey) -> Result<(), ControlPlaneError> {
+        self.rest.preview_delete(&[key]).await?;
+        Ok(())
+    }
+
+    /// Returns whether a resource without a mesh exists.
+    pub(crate) async fn has(&self, kind: &Descriptor, name: &str) -> bool {
+        Box::pin(self.rest.get_with_etag(kind, "", name))
+            .await
+            .is_ok()
     }
 
     /// Deletes a resource. Succeeds if it does not exist.

@@ -9,6 +9,7 @@ mod dry_run;
 mod inject;
 mod metrics;
 mod queue;
+mod routing;
 mod server;
 mod start;
 #[cfg(test)]

@@ -6,11 +6,13 @@ use axum::response::Response;
 use http::StatusCode;
 use torii_api_types::resources::WriteResponse;
 use torii_resource::ResourceKey;
+use torii_resource::edge::OnUnprotected;
 
 use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::batch::change_plan;
 use crate::resources::plan::WriteIntent;
+use crate::resources::protection::require_confirmation;
 use crate::resources::{decode, write};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::{json, problem::Problem};
@@ -18,12 +20,13 @@ use crate::server::{json, problem::Problem};
 /// Warns about the problems that deleting these resources together would cause.
 ///
 /// Nothing is written. The caller must be allowed to read the resources, which need not exist.
+/// With `Torii-Unprotected: review`, it only answers 409 if the delete would open protected requests.
 #[utoipa::path(
     post, path = "/torii/delete-preview", operation_id = "previewDelete", tag = "Changes",
     request_body = Vec<ResourceKey>,
     responses(
         (status = 200, description = "The warnings.", body = WriteResponse),
-        (status = 415),
+        (status = 409), (status = 415),
     ),
 )]
 pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
@@ -44,6 +47,10 @@ pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, R
         .collect();
     let intents: Vec<_> = stored.into_iter().map(WriteIntent::delete).collect();
     let warnings = match write::admit(&request.api, &request.principal, &intents, None).await {
+        Ok(admitted) if request.principal.on_unprotected() == OnUnprotected::Review => {
+            require_confirmation(&request.principal, &admitted.removed.side_effects)?;
+            Vec::new()
+        }
         Ok(admitted) => change_plan::warnings(&request, admitted).await,
         Err(error) => vec![format!(
             "the delete would be refused: {}",

@@ -23,6 +23,11 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: ["*"]
+      # Only to keep protected requests from opening. Nothing else about these objects is checked.
+      - apiGroups: [gateway.networking.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE, DELETE]
+        resources: [gateways, grpcroutes, httproutes, listenersets, tcproutes, tlsroutes]
     {{- with $onlyWatched }}
     namespaceSelector:
       matchExpressions: {{- toYaml . | nindent 8 }}

@@ -5,10 +5,11 @@ use kube::core::response::{StatusCause, StatusDetails, reason};
 use kube::core::{DynamicObject, GroupVersionKind, Status};
 use serde_json::{Value, json};
 use torii_resource::format::{self, FormatError, ReadOptions};
-use torii_resource::gateway_api::{EDGE_GROUP, EDGE_KINDS};
+use torii_resource::gateway_api::{self, EDGE_GROUP, EDGE_KINDS};
 use torii_resource::{Mode, Violation, admit, registry};
 
 use super::dry_run::{ControlPlaneChecker, PendingWrite};
+use super::routing::RoutingChange;
 use crate::cluster::WatchScope;
 use crate::gateway_instance::GatewayInstance;
 use crate::resource_sync::{self, ClusterOrigin, ConvertedObject};
@@ -37,6 +38,14 @@ impl AdmissionValidator {
         request: &AdmissionRequest<DynamicObject>,
     ) -> (AdmissionResponse, Option<PendingWrite>) {
         let mut response = AdmissionResponse::from(request);
+        if request.kind.group == gateway_api::GROUP {
+            let namespace = request.namespace.as_deref().unwrap_or_default();
+            if self.scope.refusal(namespace).is_some() {
+                return (response, None);
+            }
+            let change = RoutingChange::of(request, &self.origin);
+            return (response, change.map(Box::new).map(PendingWrite::Routing));
+        }
         // Deletions are validated by the control plane.
         let (Operation::Create | Operation::Update, Some(object)) =
             (&request.operation, &request.object)
@@ -106,10 +115,7 @@ impl AdmissionValidator {
         check_document(&document, mode, warnings)?;
         // Clients of the webhook are not authenticated, and must learn nothing about Secrets.
         let custom = crate::crds::kinds().find(|custom| custom.name == kind.kind);
-        Ok(custom.map(|custom| PendingWrite {
-            kind: custom.name,
-            document,
-        }))
+        Ok(custom.map(|custom| PendingWrite::Resource(custom.name, document)))
     }
 
     fn validate_instance(&self, object: Value) -> Result<(), Box<Status>> {

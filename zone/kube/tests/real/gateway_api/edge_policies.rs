@@ -124,6 +124,22 @@ fn policies_are_enforced_and_report_their_status() {
         |list| !list.contains("staff"),
     );
 
+    // The webhook keeps an open route from taking protected requests, unless it confirms that.
+    let office = "sourceIPs: { allow: [192.0.2.0/24] }";
+    apply(&policy("AuthorizationPolicy", "guard", web, office));
+    fixture.wait_for_response("web", "/plain", 403);
+    let narrower = route("default/web", "edge")
+        .replacen("name: web", "name: help", 1)
+        .replace("/plain", "/plain/help")
+        .replace("/backend", "/backend/help");
+    let refusal = fixture.kubectl("apply -f -", &narrower).unwrap_err();
+    let annotation = "torii.io/allow-unprotected=guard.default:/backend/help";
+    assert!(refusal.contains(annotation), "{refusal}");
+    let confirmed = "name: help, annotations: { torii.io/allow-unprotected: guard.default }";
+    fixture.apply(&narrower.replacen("name: help", confirmed, 1));
+    fixture.run("delete httproute/help authorizationpolicy/guard");
+    fixture.wait_for_response("web", "/plain", 302);
+
     // A misspelled field is refused. Without the webhook it is kept, and closes the route.
     let misspelled = policy(
         "AuthorizationPolicy",
