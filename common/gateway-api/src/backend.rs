@@ -362,7 +362,7 @@ fn needs_tls(app_protocol: &str) -> bool {
     )
 }
 
-fn takes_policy(usage: BackendUse) -> bool {
+pub(crate) fn takes_policy(usage: BackendUse) -> bool {
     !matches!(usage, BackendUse::TlsPassthrough | BackendUse::Udp)
 }
 

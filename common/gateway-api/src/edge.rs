@@ -13,6 +13,7 @@ mod global_traffic;
 mod key_server;
 mod merge;
 pub(crate) mod table;
+mod unused;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

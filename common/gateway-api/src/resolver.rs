@@ -24,7 +24,7 @@ use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
 use torii_resource::{Resource, ResourceKey};
 
 use crate::ObjectStatuses;
-use crate::backend::{MeshLookups, MeshServiceLookup, resolve_service};
+use crate::backend::{MeshLookups, MeshServiceLookup, resolve_service, takes_policy};
 use crate::backend_tls::{CheckedTlsPolicy, TlsPolicyTable};
 use crate::dependencies::{InputIndex, ResolverInput};
 use crate::edge::MeshEdgePolicies;
@@ -357,10 +357,19 @@ impl GatewayResolver {
                 .targets
                 .iter()
                 .flat_map(|(service, _)| self.users_of(service));
-            let gateways: BTreeSet<_> = users.map(|(_, name)| name).collect();
-            let ancestors = gateways
-                .into_iter()
-                .map(|gateway| gateway_ancestor(gateway, conditions.clone()));
+            // For each Gateway, whether the policy applies to one of its uses.
+            let mut gateways: BTreeMap<_, bool> = BTreeMap::new();
+            for (used, gateway) in users {
+                *gateways.entry(gateway).or_default() |= takes_policy(used.usage);
+            }
+            let ancestors = gateways.into_iter().map(|(gateway, is_applied)| {
+                let mut conditions = conditions.clone();
+                if !is_applied && conditions[0].holds() {
+                    let message = "the Gateway sends only UDP or passed-through TLS to the Service, which the policy cannot encrypt: terminate TLS at the listener, or delete the policy";
+                    conditions[0] = ApiCondition::new(ACCEPTED, false, "Invalid", message);
+                }
+                gateway_ancestor(gateway, conditions)
+            });
             ObjectStatus {
                 observed_generation: policy.meta.generation,
                 parents: ancestors.chain(policy.unsupported_ancestor()).collect(),

@@ -47,7 +47,7 @@ pub use client_traffic::{
     TlsVersion, Underscores,
 };
 pub use confirmation::{Confirmations, OnUnprotected};
-pub use fields::{FieldRole, PolicyFields, SCOPE_PATHS, SetField, is_restriction};
+pub use fields::{FieldRole, ListenerTraffic, PolicyFields, SCOPE_PATHS, SetField, is_restriction};
 pub use global_traffic::{
     Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
     matches_required_path,

@@ -64,6 +64,8 @@ pub(crate) struct ListenerCombination {
 pub(crate) struct RulePolicies {
     added: Vec<AttachedPolicy>,
     exempt: Vec<AttachedPolicy>,
+    /// The policies that the rule names in a filter, although they exempt it.
+    contradictory: Vec<Source>,
 }
 
 impl ListenerEdge {
@@ -79,7 +81,25 @@ impl ListenerEdge {
                 exempt.push(attached.clone());
             }
         }
-        RulePolicies { added, exempt }
+        let mut contradictory = Vec::new();
+        for attached in added
+            .iter()
+            .filter(|attached| attached.level == PolicyLevel::Filter)
+        {
+            if is_exempt(&attached.policy.exemptions)
+                && self
+                    .attached
+                    .iter()
+                    .all(|other| other.policy != attached.policy)
+            {
+                contradictory.push(attached.policy.source.resource.field("spec.exemptRoutes"));
+            }
+        }
+        RulePolicies {
+            added,
+            exempt,
+            contradictory,
+        }
     }
 
     /// Combines the listener's own policies. `secure` says whether it terminates TLS.
@@ -139,6 +159,10 @@ impl ListenerEdge {
         for route in matches {
             let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
                 let of_rule = policies_of(route.id.rule);
+                for source in &of_rule.contradictory {
+                    let cause = "does not exempt a rule that names the policy in a filter: remove that filter";
+                    report_not_applied(source, cause, table, report);
+                }
                 let combined = &mut None;
                 let differs = !of_rule.added.is_empty() || !of_rule.exempt.is_empty();
                 let combination = if differs {
@@ -156,10 +180,15 @@ impl ListenerEdge {
                 if differs {
                     combination.report(table, report);
                 }
-                (
-                    apply(combination, route, shared.secure, &is_grpc, table, report),
-                    combination.rewrite.clone(),
-                )
+                let rule = apply(combination, route, shared.secure, &is_grpc, table, report);
+                if combination.policies.body_limit.is_some() && rule.policies.body_limit.is_none() {
+                    let added = of_rule.added.iter().map(|attached| &attached.policy);
+                    for limit in added.filter(|policy| policy.kind == "BodyLimitPolicy") {
+                        let cause = "does not apply to gRPC, whose messages would add up to one body: limit their size in the server";
+                        report_not_applied(&limit.source, cause, table, report);
+                    }
+                }
+                (rule, combination.rewrite.clone())
             });
             route.rule = rule.clone();
             route.rewrite = rewrite.clone().or_else(|| route.rewrite.take());
@@ -326,7 +355,12 @@ impl Fault {
 }
 
 /// Warns that a policy, or one of its fields, has no effect on `xds_name`.
-fn report_not_applied(source: &Source, cause: &str, xds_name: &str, report: &mut Diagnostics) {
+pub(crate) fn report_not_applied(
+    source: &Source,
+    cause: &str,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) {
     let location = DiagnosticLocation {
         xds_name,
         resource: &source.resource.key(),

@@ -112,6 +112,7 @@ impl Translator {
         };
         self.update_policy_clusters(view);
         self.routing.report(&mut report);
+        crate::edge::kuma::report_unused_fields(view, &mut report);
 
         let mesh = &view.upstreams.mesh;
         let needs_mesh_ca =

@@ -15,7 +15,7 @@ use crate::edge::challenges::ChallengeInputs;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{AttachedPolicy, ClosedRequests, PolicyLevel, compile};
 use crate::failover::FailoverScope;
-use crate::model::{BackendTarget, BackendUse};
+use crate::model::{BackendTarget, BackendUse, ListenerProtocol};
 use crate::reference::{ApiFailure, ObjectReader};
 
 /// What the edge policies add to the listeners of one Gateway or ListenerSet.
@@ -267,7 +267,8 @@ impl GatewayResolver {
                     }
                     _ => None,
                 };
-                let failure = missing.or(conflict).or_else(|| {
+                let unused = || self.unused_fields(policy, target, &key);
+                let failure = missing.or(conflict).or_else(unused).or_else(|| {
                     service_failure(policy, selected.iter().flat_map(|(_, attached)| *attached))
                 });
                 for gateway in found {
@@ -308,6 +309,43 @@ impl GatewayResolver {
             parents,
             ..ObjectStatus::default()
         }
+    }
+
+    /// Returns the fields of a policy that no listener of a Gateway or ListenerSet can use.
+    fn unused_fields(
+        &self,
+        policy: &CheckedEdgePolicy,
+        target: &EdgeTarget,
+        key: &ResourceKey,
+    ) -> Option<ApiFailure> {
+        let section = target.reference.section_name.as_deref();
+        // The policy of a whole Gateway also applies to the listeners of its ListenerSets.
+        let gateway = self.objects.gateways.get(key);
+        if section.is_none()
+            && gateway.is_some_and(|found| found.spec.spec.allowed_listeners.is_some())
+        {
+            return None;
+        }
+        let mut listeners = Vec::new();
+        for listener in &self.owners.get(key)?.listeners {
+            let protocol = listener.resolved.as_ref()?.protocol;
+            if protocol != ListenerProtocol::Udp
+                && section.is_none_or(|name| *name == *listener.rules.name)
+            {
+                listeners.push(edge::ListenerTraffic {
+                    is_http: matches!(protocol, ListenerProtocol::Http | ListenerProtocol::Https),
+                    terminates_tls: matches!(
+                        protocol,
+                        ListenerProtocol::Https | ListenerProtocol::TlsTerminate
+                    ),
+                });
+            }
+        }
+        let cause = policy.resolved.why_unused(&listeners)?;
+        Some(ApiFailure::new(
+            "Invalid",
+            format!("{}: {cause}", target.field()),
+        ))
     }
 
     /// Returns the Gateways of a target, and its listeners or rules with their names and policies.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bypass::{IntendedBypass, check_bypasses};
 use super::key_set::{IssuerProtocol, KeyServer, KeySetSource};
-use super::target::{ExemptRoute, check_exempt_routes};
+use super::target::{ExemptRoute, check_exempt_routes, has_gateway};
 use super::values::secure_url;
 use super::{KeyRef, NameRef, TargetReference};
 use crate::gateway_api::{BackendRef, NamespacedName, SourceMeta, descriptor};
@@ -202,8 +202,13 @@ pub struct BasicAuthentication {
 
 impl AuthenticationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, checker);
-        check_bypasses(&self.intended_bypasses, checker);
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_bypasses(&self.intended_bypasses, &self.target_refs, checker);
+        checker.reject_if(
+            self.overridable && !has_gateway(&self.target_refs),
+            "overridable",
+            "needs a Gateway, ListenerSet or MeshGateway in targetRefs: a rule can always override its route",
+        );
         checker.exactly_one(&[
             ("jwt", self.jwt.is_some()),
             ("oidc", self.oidc.is_some()),

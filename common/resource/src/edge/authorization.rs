@@ -232,8 +232,8 @@ impl ExternalAuthFilter {
 
 impl AuthorizationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_exempt_routes(&self.exempt_routes, checker);
-        check_bypasses(&self.intended_bypasses, checker);
+        check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
+        check_bypasses(&self.intended_bypasses, &self.target_refs, checker);
         let is_empty = self.source_ips.is_none() && self.allow.is_none() && self.external.is_none();
         checker.reject_if(
             is_empty,

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::TargetReference;
 use crate::hostname;
 use crate::validation::FieldChecker;
 
@@ -20,7 +21,21 @@ pub struct IntendedBypass {
     pub port: Option<u32>,
 }
 
-pub(super) fn check_bypasses(bypasses: &[IntendedBypass], checker: &mut FieldChecker<'_>) {
+pub(super) fn check_bypasses(
+    bypasses: &[IntendedBypass],
+    targets: &[TargetReference],
+    checker: &mut FieldChecker<'_>,
+) {
+    let is_whole_gateway = |target: &TargetReference| {
+        matches!(target.kind.as_str(), "Gateway" | "MeshGateway")
+            && target.section_name.is_none()
+            && target.tags.is_empty()
+    };
+    checker.reject_if(
+        !bypasses.is_empty() && !targets.is_empty() && targets.iter().all(is_whole_gateway),
+        "intendedBypasses",
+        "has no effect, because no route of a gateway gets around its policy: use exemptRoutes, or target listeners",
+    );
     let reason = format_args!("must have at most {MAX_BYPASSES} entries");
     checker.reject_if(bypasses.len() > MAX_BYPASSES, "intendedBypasses", reason);
     checker.each("intendedBypasses", bypasses, |bypass, checker| {

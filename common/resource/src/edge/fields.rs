@@ -173,6 +173,25 @@ pub struct SetField {
     namespace: Arc<str>,
 }
 
+impl SetField {
+    fn has_only_proxy_protocol(&self) -> bool {
+        self.values.iter().all(|(_, value)| {
+            value["proxyProtocol"] == true
+                && value["header"].is_null()
+                && value["forwardedForHops"].is_null()
+        })
+    }
+}
+
+/// What a proxy sees of the connections to a listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListenerTraffic {
+    /// Whether it reads requests.
+    pub is_http: bool,
+    /// Whether it makes the TLS handshake.
+    pub terminates_tls: bool,
+}
+
 /// The fields that one policy sets, by their names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyFields(BTreeMap<&'static str, SetField>);
@@ -230,6 +249,28 @@ impl PolicyFields {
             hasher.update(text.as_bytes());
         }
         hasher.finalize().into()
+    }
+
+    /// Returns the paths of a ClientTrafficPolicy that apply to none of `listeners`, each with what it needs.
+    pub fn unused_on(&self, listeners: &[ListenerTraffic]) -> Vec<(&'static str, &'static str)> {
+        let mut found = Vec::new();
+        for (name, field) in self.iter() {
+            let (is_usable, needs): (fn(&ListenerTraffic) -> bool, _) = match name {
+                "accessLog" | "clientCertificate.caRef" | UNKNOWN => continue,
+                "clientAddress" if field.has_only_proxy_protocol() => continue,
+                "http3" | "clientCertificate.forward" => {
+                    (|on| on.is_http && on.terminates_tls, "an HTTPS listener")
+                }
+                _ if name.starts_with("tls.") => {
+                    (|on| on.terminates_tls, "a listener that terminates TLS")
+                }
+                _ => (|on| on.is_http, "an HTTP or HTTPS listener"),
+            };
+            if !listeners.is_empty() && !listeners.iter().any(is_usable) {
+                found.push((field.path, needs));
+            }
+        }
+        found
     }
 
     /// Returns the greatest role of the fields.

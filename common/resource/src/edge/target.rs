@@ -291,13 +291,26 @@ pub(super) fn check_exempt_routes_of_gateway(
     targets: &[TargetReference],
     checker: &mut FieldChecker<'_>,
 ) {
-    let has_gateway = targets.iter().any(|target| !target.kind.ends_with("Route"));
     let reason = "needs a Gateway, ListenerSet or MeshGateway in targetRefs";
-    checker.reject_if(!routes.is_empty() && !has_gateway, "exemptRoutes", reason);
-    check_exempt_routes(routes, checker);
+    checker.reject_if(
+        !routes.is_empty() && !has_gateway(targets),
+        "exemptRoutes",
+        reason,
+    );
+    check_exempt_routes(routes, &[], checker);
 }
 
-pub(super) fn check_exempt_routes(routes: &[ExemptRoute], checker: &mut FieldChecker<'_>) {
+/// Returns whether a policy is attached to listeners, and not only to routes.
+pub(super) fn has_gateway(targets: &[TargetReference]) -> bool {
+    targets.iter().any(|target| !target.kind.ends_with("Route"))
+}
+
+/// The policy of a route can exempt only other routes, which then keep the requests that they outrank it for.
+pub(super) fn check_exempt_routes(
+    routes: &[ExemptRoute],
+    targets: &[TargetReference],
+    checker: &mut FieldChecker<'_>,
+) {
     let reason = format_args!("must have at most {MAX_EXEMPT_ROUTES} entries");
     checker.reject_if(routes.len() > MAX_EXEMPT_ROUTES, "exemptRoutes", reason);
     checker.each("exemptRoutes", routes, |route, checker| {
@@ -306,6 +319,16 @@ pub(super) fn check_exempt_routes(routes: &[ExemptRoute], checker: &mut FieldChe
             return checker.reject("kind", format_args!("must be one of {}", kinds.join(", ")));
         }
         checker.reject_if(route.name.is_empty(), "name", "must be set");
+        let is_target = targets.iter().any(|target| {
+            let sections = target.section_name.as_ref().zip(route.section_name.as_ref());
+            (&target.kind, &target.name) == (&route.kind, &route.name)
+                && sections.is_none_or(|(left, right)| left == right)
+        });
+        checker.reject_if(
+            is_target && route.namespace.is_none() && !has_gateway(targets),
+            "name",
+            "is a target of the policy, which cannot be exempt: target its other rules with sectionName",
+        );
         if !api::is_kind(&route.kind) {
             let reason = "is only for the kinds of Gateway API";
             checker.reject_if(route.namespace.is_some(), "namespace", reason);

@@ -7,7 +7,10 @@ use torii_index::{GatewayGroupView, ListenerView};
 use torii_ir::edge::Challenges;
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, Diagnostics};
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode as TlsMode;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::edge::ListenerTraffic;
 use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, hostname};
 
@@ -43,6 +46,28 @@ fn selects(tags: &Tags, view: &GatewayGroupView, listener: &ListenerView) -> boo
     let common = view.gateway.as_ref().map(|gateway| &gateway.tags);
     tags.iter()
         .all(|(key, value)| listener.spec.tags.get(key).or_else(|| common?.get(key)) == Some(value))
+}
+
+/// Reports the fields of policies that none of the listeners which they select can use.
+pub(crate) fn report_unused_fields(view: &GatewayGroupView, report: &mut Diagnostics) {
+    for (tags, attached) in of_gateway(view) {
+        let mut listeners = Vec::new();
+        for listener in view
+            .listeners
+            .iter()
+            .filter(|listener| selects(tags, view, listener))
+        {
+            let protocol = listener.spec.protocol();
+            let mode = listener.spec.tls.as_ref().map(|tls| tls.mode());
+            listeners.push(ListenerTraffic {
+                is_http: matches!(protocol, Protocol::Http | Protocol::Https),
+                terminates_tls: protocol == Protocol::Https || mode == Some(TlsMode::Terminate),
+            });
+        }
+        if let Some(cause) = attached.policy.why_unused(&listeners) {
+            report_not_applied(&attached.policy.source, &cause, "", report);
+        }
+    }
 }
 
 /// Returns the policies of a listener.

@@ -193,6 +193,18 @@ impl Translator {
             .flat_map(|listener| edge::kuma::of_listener(view, listener))
             .collect();
         let routes = listeners.flat_map(|listener| &listener.routes);
+        for policy in attached.iter().map(|attached| &attached.policy) {
+            let mut keys = routes.clone().map(|route| &route.key);
+            if keys.any(|key| {
+                policy
+                    .exemptions
+                    .contains(key.kind.as_str(), &key.name, None)
+            }) {
+                let source = policy.source.resource.field("spec.exemptRoutes");
+                let cause = "does not apply to TCP and TLS listeners, whose routes share their connections: give the route a listener of its own";
+                edge::report_not_applied(&source, cause, &port.name, report);
+            }
+        }
         attached.extend(
             routes
                 .flat_map(|route| edge::kuma::of_route(&view.edge_policies, &route.key))
