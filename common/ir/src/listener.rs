@@ -221,6 +221,9 @@ pub struct TcpRoute {
     /// The connections of clients that fail one of these are closed before a backend is contacted.
     #[serde(skip_serializing_if = "is_default")]
     pub addresses: Vec<crate::edge::AddressRule>,
+    /// The policies that those rules are from.
+    #[serde(skip)]
+    pub checks: Vec<Arc<crate::edge::AccessCheck>>,
     /// Maximum number of connection attempts, at least 1. `None` means one attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub max_connect_attempts: Option<Sourced<u32>>,

@@ -373,16 +373,17 @@ pub(crate) fn report_not_applied(
     );
 }
 
-/// Returns the address rules of a TCP route or TLS route, or why its connections must be closed.
+/// Returns the address rules of a TCP route or TLS route and their policies, or why its connections must be closed.
 /// Reports the other policies, which need HTTP.
 pub(crate) fn for_stream<'a>(
     attached: impl IntoIterator<Item = &'a AttachedPolicy>,
     view: &GatewayGroupView,
     xds_name: &str,
     report: &mut Diagnostics,
-) -> Result<Vec<AddressRule>, &'static str> {
+) -> Result<(Vec<AddressRule>, Vec<Arc<AccessCheck>>), &'static str> {
     let attached: Vec<_> = attached.into_iter().collect();
     let mut rules = Vec::new();
+    let mut checks = Vec::new();
     let lacks_address = client::is_masqueraded(view) && !client::has_proxy_protocol(&attached);
     if client::has_irreconcilable_fields(&attached) {
         return Err("two ClientTrafficPolicies of the listener conflict; see their status");
@@ -413,7 +414,10 @@ pub(crate) fn for_stream<'a>(
                     );
                     return Err(client::NO_ADDRESS);
                 }
-                rules.extend(addresses.clone());
+                if let Some(rule) = addresses {
+                    rules.push(rule.clone());
+                    checks.extend(policy.check.clone());
+                }
                 if identity.is_some() || external.is_some() {
                     report_not_applied(
                         &policy.source,
@@ -431,7 +435,7 @@ pub(crate) fn for_stream<'a>(
             ),
         }
     }
-    Ok(rules)
+    Ok((rules, checks))
 }
 
 /// Reports the policies of a UDP listener, none of which applies.

@@ -112,7 +112,8 @@ impl Translator {
         };
         self.update_policy_clusters(view);
         self.routing.report(&mut report);
-        crate::edge::kuma::report_unused_fields(view, &mut report);
+        edge::kuma::report_unused_fields(view, &mut report);
+        edge::bypass::streams::report(&listeners, &mut report);
 
         let mesh = &view.upstreams.mesh;
         let needs_mesh_ca =

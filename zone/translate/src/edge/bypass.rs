@@ -4,6 +4,7 @@
 //! A change compares the routes of the backends that its hosts have. It compares nothing while all routes of
 //! the gateway have the same checks.
 
+pub(crate) mod streams;
 mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};

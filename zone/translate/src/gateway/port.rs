@@ -212,7 +212,11 @@ impl Translator {
         );
         route.map(
             |route| match edge::for_stream(&attached, view, &port.name, report) {
-                Ok(addresses) => Traffic::Tcp(ir::TcpRoute { addresses, ..route }),
+                Ok((addresses, checks)) => Traffic::Tcp(ir::TcpRoute {
+                    addresses,
+                    checks,
+                    ..route
+                }),
                 Err(reason) => Traffic::Closed(reason),
             },
         )

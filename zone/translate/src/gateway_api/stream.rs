@@ -155,13 +155,13 @@ fn forward(
         .policies
         .iter()
         .chain(route.rules.iter().flat_map(|rule| &rule.policies));
-    let addresses = match edge::for_stream(
+    let (addresses, checks) = match edge::for_stream(
         attached,
         input.view,
         &port::port_name(input.gateway, listener),
         report,
     ) {
-        Ok(addresses) => addresses,
+        Ok(restrictions) => restrictions,
         Err(reason) => return Traffic::Closed(reason),
     };
     let weighted = resolved.iter().map(|backend| {
@@ -179,6 +179,7 @@ fn forward(
     Traffic::Tcp(ir::TcpRoute {
         backends: backend::merge(weighted),
         addresses,
+        checks,
         max_connect_attempts,
         idle_timeout,
     })

@@ -79,6 +79,7 @@ pub(crate) fn translate<'a>(
     let (max_connect_attempts, idle_timeout) = policies::tcp(destinations.into_iter());
     let route = (!backends.is_empty()).then(|| ir::TcpRoute {
         backends: backend::merge(backends.into_iter()),
+        checks: Vec::new(),
         addresses: Vec::new(),
         max_connect_attempts,
         idle_timeout,

@@ -83,6 +83,7 @@ impl SidecarTranslator<'_> {
             }
             ir::OutboundTraffic::Tcp(Box::new(ir::TcpRoute {
                 backends,
+                checks: Vec::new(),
                 addresses: Vec::new(),
                 max_connect_attempts: settings.max_connect_attempts,
                 idle_timeout: settings.tcp_idle,

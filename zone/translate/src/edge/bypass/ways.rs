@@ -14,7 +14,7 @@ use super::backends;
 use crate::edge::path_index::PathIndex;
 
 /// How many ways are listed for one check and backend.
-const MAX_LISTED: usize = 3;
+pub(super) const MAX_LISTED: usize = 3;
 /// The work for one backend, in the steps of `torii_protection`.
 const MAX_STEPS: usize = 1_000_000;
 const ALL_PATHS: PathMatch = PathMatch::Prefix(String::new());
