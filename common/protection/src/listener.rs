@@ -21,6 +21,8 @@ pub(crate) struct Listener {
     pub(crate) is_global: bool,
     /// Of the listeners with one port and hostname, the smallest is served.
     pub(crate) precedence: i64,
+    /// Whether `spec.tls.frontend` of its Gateway requires a client certificate.
+    pub(crate) requires_certificate: bool,
     pub(crate) selection: Selection,
 }
 
@@ -98,6 +100,10 @@ impl Parent {
                 gateway: gateway.clone(),
                 is_global: parent.is_global,
                 precedence: i64::from(!is_accepted),
+                requires_certificate: listener
+                    .client_validation
+                    .as_ref()
+                    .is_some_and(|validation| !validation.allows_insecure),
                 selection: Selection::GatewayApi {
                     name: Arc::clone(&listener.name),
                 },
@@ -148,6 +154,7 @@ fn kuma_listeners(resource: &Resource, meta: &SourceMeta) -> Option<Vec<Arc<List
             is_global: meta.is_global,
             // The newest MeshGateway wins.
             precedence: -i64::try_from(resource.created.revision.0).ok()?,
+            requires_certificate: false,
             selection: Selection::Kuma {
                 gateway: resource.display_name().to_owned(),
                 tags,

@@ -11,7 +11,8 @@ use torii_resource::gateway_api::original_name;
 use torii_resource::tags::Tags;
 
 use crate::listener::{Listener, Selection};
-use crate::loss::missing_checks;
+use crate::loss::{matches_of, missing_checks};
+use crate::overlap::may_overlap;
 use crate::report::{Loss, LossCause, Taker};
 use crate::retain::Served;
 use crate::route::RouteMatch;
@@ -59,6 +60,90 @@ impl Search<'_> {
                     }
                 }
                 self.find_left_closed(new, port, losses)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the listeners of `parents` that have moved away from the port which `tls.frontend.perPort` names.
+    pub(crate) fn follow_moved_listeners(
+        &self,
+        parents: &BTreeSet<ResourceKey>,
+        losses: &mut BTreeSet<Loss>,
+    ) {
+        for key in parents {
+            let Some((before, after)) = self
+                .before
+                .parents
+                .get(key)
+                .zip(self.after.parents.get(key))
+            else {
+                continue;
+            };
+            for old in before
+                .listeners
+                .iter()
+                .filter(|old| old.requires_certificate)
+            {
+                if after
+                    .listeners
+                    .iter()
+                    .any(|new| new.port == old.port && new.hostname == old.hostname)
+                {
+                    continue;
+                }
+                for new in &after.listeners {
+                    if new.port.protocol == old.port.protocol
+                        && new.hostname == old.hostname
+                        && !new.requires_certificate
+                        && before.listeners.iter().all(|other| other.port != new.port)
+                    {
+                        losses.insert(Loss::of_moved_listener(old, new));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Compares new `matches` with what a policy still retains for a Gateway that an earlier write has deleted.
+    pub(crate) fn follow_deleted_gateways(
+        &self,
+        matches: &[&RouteMatch],
+        losses: &mut BTreeSet<Loss>,
+    ) -> Result<(), TooComplex> {
+        for retained in self.before.retained.values() {
+            let Some(policy) = self.after.policies.get(&retained.policy()) else {
+                continue;
+            };
+            if self.after.missing_targets(policy).is_empty() {
+                continue;
+            }
+            for RetainedMatch { requests, .. } in &retained.matches {
+                let deleted = &requests.port.gateway;
+                if !deleted.mesh.is_empty() || self.after.parents.contains_key(deleted) {
+                    continue;
+                }
+                self.spend(matches.len())?;
+                for new in matches {
+                    let port = &new.requests.port;
+                    if port.number == requests.port.number
+                        && new.rule.namespace.as_ref() == Some(&policy.meta.name.namespace)
+                        && !new.rule.answers_itself
+                        && matches_of(self.before, &new.rule.route)
+                            .all(|old| old.requests != new.requests)
+                        && !missing_checks(policy, &self.restrictions(self.after, new)?).is_empty()
+                        && !policy.exempts(&new.rule)
+                        && may_overlap(&requests.matcher, &new.requests.matcher)
+                        && let Some(shared) = self.taken(&on_port(requests, port), None, new)?
+                    {
+                        losses.insert(Loss::new(
+                            LossCause::Takeover,
+                            policy,
+                            &shared,
+                            Taker::Rule(new),
+                        ));
+                    }
+                }
             }
         }
         Ok(())

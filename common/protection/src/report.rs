@@ -106,6 +106,22 @@ impl<'a> Taker<'a> {
 }
 
 impl Loss {
+    /// Describes a listener that has left the client certificates of its port behind.
+    pub(crate) fn of_moved_listener(old: &Listener, new: &Listener) -> Self {
+        let [from, to] = [old, new].map(|listener| listener.port.number);
+        Self {
+            cause: LossCause::Takeover,
+            policy: new.gateway.clone(),
+            requests: format!("{}:{to}", new.hostname),
+            path: None,
+            checks: "the check of client certificates".to_owned(),
+            served_by: new.owner.clone(),
+            advice: format!(
+                "Any client could connect to port {to}. To keep the check, change port {from} in spec.tls.frontend.perPort too"
+            ),
+        }
+    }
+
     pub(crate) fn new(
         cause: LossCause,
         policy: &Restriction,

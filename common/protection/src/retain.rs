@@ -84,7 +84,11 @@ pub fn decide(write: &ResolvedWrite<'_>, context: WriteContext<'_>) -> Decision 
         decision.is_incomplete |= search
             .follow_replaced_ports(&affected.parents, &new, &mut found.losses)
             .is_err();
+        search.follow_moved_listeners(&affected.parents, &mut found.losses);
     }
+    decision.is_incomplete |= search
+        .follow_deleted_gateways(&new, &mut found.losses)
+        .is_err();
     decision.losses = found.losses;
     decision.literal_wildcards = &literal_wildcards(after, &new) - &literal_wildcards(before, &old);
 

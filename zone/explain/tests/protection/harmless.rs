@@ -135,3 +135,33 @@ fn retired_path_may_fall_to_a_site_with_other_backends() {
         zone.expect("a.com/api/v1 500");
     }
 }
+
+#[test]
+fn gateway_that_returns_under_another_name_is_a_loss() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app a.com /; policy all edge");
+    assert_eq!(causes(&zone.write("-gateway web=*; -route app")), []);
+    zone.now += 100_000;
+    let [gateway, app, policy] = ["gateway web=*", "route app a.com /", "policy all edge"]
+        .map(|text| zone.document(text).replace("edge", "new"));
+    assert_eq!(causes(&zone.write(&gateway)), []);
+    assert_eq!(causes(&zone.clone().write(&app)), [Takeover]);
+    zone.write(&policy);
+    assert_eq!(causes(&zone.write(&app)), []);
+}
+
+#[test]
+fn listener_that_leaves_the_port_of_its_client_certificates_is_a_loss() {
+    let gateway = |port: u16, checked: u16| {
+        let listener = json!({"name": "web", "port": port, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "site"}]}});
+        let validation =
+            json!({"caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "ca"}]});
+        let frontend = json!({"default": {}, "perPort": [{"port": checked, "tls": {"validation": validation}}]});
+        let spec = json!({"gatewayClassName": "torii", "listeners": [listener], "tls": {"frontend": frontend}});
+        json!({"type": "Gateway", "name": "edge.ns", "spec": spec}).to_string()
+    };
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&gateway(443, 443));
+    assert_eq!(causes(&zone.clone().write(&gateway(8443, 8443))), []);
+    assert_eq!(causes(&zone.write(&gateway(8443, 443))), [Takeover]);
+}
