@@ -344,8 +344,7 @@ impl Provisioner {
         record: &mut GatewayRecord,
     ) -> Result<Duration, ReconcileError> {
         if definition.metadata.deletion_timestamp.is_some() {
-            // With foreground deletion the owned objects go first. Recreating them would block the
-            // deletion.
+            // With foreground deletion the owned objects go first, and recreating them would block it.
             return Ok(RESYNC_INTERVAL);
         }
         let context = &self.context;
@@ -353,9 +352,19 @@ impl Provisioner {
         let owner = owner_reference(definition);
         let name = (id.0.clone(), object_name(&id.1));
         let parameters = Box::pin(read_for_gateway(context, &id.0, definition)).await;
-        let desired =
-            DesiredGateway::new(definition, parameters.map_err(ReconcileError::Transient)?);
+        let parameters = parameters.map_err(ReconcileError::Transient)?;
         let daemon_set = owned_by(&self.daemon_sets, &name, &owner);
+        // Another rejected Gateway keeps its pods, but a withdrawn permission must end.
+        let is_forbidden = matches!(&parameters, Ok(found) if found.forbids_host_ports(&id.0));
+        if is_forbidden && daemon_set.is_some() {
+            let deleted = Box::pin(delete_owned::<DaemonSet>(
+                &context.client,
+                &name,
+                &owner.uid,
+            ));
+            deleted.await.map_err(ReconcileError::Transient)?;
+        }
+        let desired = DesiredGateway::new(definition, parameters);
         let is_daemon_set = match &desired {
             Ok(desired) => desired.daemon_set.is_some(),
             Err(_) => daemon_set.is_some(),

@@ -75,21 +75,27 @@ pub(super) struct ParameterSettings {
 }
 
 impl ReferencedParameters {
+    /// Returns whether the class has host ports that a Gateway in `namespace` may not use.
+    pub(super) fn forbids_host_ports(&self, namespace: &str) -> bool {
+        let settings = self.class.spec.daemon_set.as_ref();
+        settings.is_some_and(|DaemonSetSettings { namespaces, .. }| {
+            namespace != namespaced_name(&self.class).0
+                && !namespaces.iter().any(|allowed| allowed == namespace)
+        })
+    }
+
     /// Returns the settings of a Gateway in `namespace`.
     ///
     /// # Errors
     /// Returns a message that names the object, and the invalid field or annotation.
     pub(super) fn settings(self, namespace: &str) -> Result<ParameterSettings, String> {
-        let class = self.class;
-        let (class_namespace, class_name) = namespaced_name(&class);
-        if let Some(DaemonSetSettings { namespaces, .. }) = &class.spec.daemon_set
-            && namespace != class_namespace
-            && !namespaces.iter().any(|allowed| allowed == namespace)
-        {
+        if self.forbids_host_ports(namespace) {
+            let (class_namespace, class_name) = namespaced_name(&self.class);
             return Err(format!(
                 "spec.gatewayClassName: namespace {namespace} may not use the host ports of this class. Choose another class, or ask an administrator to add the namespace to spec.daemonSet.namespaces of GatewayParameters {class_namespace}/{class_name}"
             ));
         }
+        let class = self.class;
         let Some(of_gateway) = self.own else {
             return class.settings();
         };

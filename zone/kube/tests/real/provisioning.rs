@@ -171,6 +171,10 @@ spec: {{ {spec} }}
     set_status("deployment", r#"{"replicas":1,"readyReplicas":1}"#);
     fixture.wait_for_output(kinds, "Deployment");
     to_daemon_set();
+    fixture.apply(&defaults("daemonSet: { hostPorts: [80] }"));
+    fixture.wait_for_output(kinds, "");
+    fixture.apply(&daemon_set);
+    fixture.wait_for_output(kinds, "DaemonSet");
 
     fixture.start_controller_manager();
     fixture.apply(&gateway("other", ""));
