@@ -1,6 +1,7 @@
 //! `torii describe`.
 
 mod conditions;
+mod settings;
 
 use clap::Args;
 use serde_json::Value;
@@ -86,6 +87,11 @@ impl Describe {
         let policies = conditions::policies(&client, &key).await?;
         if !policies.is_empty() {
             print(&format_section("Edge policies", "none", &policies))?;
+        }
+        let is_global = status.role == ControlPlaneRole::Global;
+        let settings = settings::read(&client, &key, &resource, is_global).await?;
+        if !settings.is_empty() {
+            print(&format_section("Effective settings", "none", &settings))?;
         }
         let problems = match &state {
             Some(state) => issue::without_name(&state.problems, &key),

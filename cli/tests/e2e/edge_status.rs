@@ -99,6 +99,10 @@ async fn global_policies_are_enforced_when_the_wait_ends_and_without_the_global(
             "AuthenticationPolicy private",
         ),
         (
+            "describe httproute private -n kuma-demo",
+            "from AuthenticationPolicy private.kuma-demo",
+        ),
+        (
             "describe gateway edge -n kuma-demo",
             "AuthenticationPolicy kuma-demo/private",
         ),
