@@ -15,21 +15,24 @@ ISSUER_PORTS = itertools.count(7000)
 
 
 @pytest.fixture(scope="session")
-def deployment():
+def deployment(request):
     clear_directory()
+    # Every node and zone repeats the work of each write.
+    is_small = all(item.get_closest_marker("one_zone") for item in request.session.items)
+    nodes, zones = (1, {"east": ZONES["east"]}) if is_small else (3, ZONES)
     # `public` stands for a CA in the host's trust store, and `ca` for one that a policy must name.
     public = Certificate.create("public")
-    deployment = Deployment(SSL_CERT_FILE=str(public.path), SSL_CERT_DIR="", TORII_GLOBAL_TENANT_NETWORKS="127.0.0.0/24")
+    deployment = Deployment(nodes=nodes, zones=zones, SSL_CERT_FILE=str(public.path), SSL_CERT_DIR="", TORII_GLOBAL_TENANT_NETWORKS="127.0.0.0/24")
     deployment.ca, deployment.public = Certificate.create("ca"), Certificate.create("localhost", "localhost", ca=public)
     deployment.wildcard = Certificate.create("wildcard", "*.example.com", "localhost", ca=deployment.ca)
     deployment.servers = {port: services.Server(port) for name in ("app", "blue", "green") for port in SERVICES[name][1:]}
     deployment.app = deployment.servers[SERVICES["app"][1]]
     deployment.grpc = services.start_grpc_server(SERVICES["rpc"][1])
     services.start_websocket_server(SERVICES["socket"][1])
-    deployment.add_services(SERVICES)
+    deployment.add_services(SERVICES, zones)
     deployment.torii("apply", "-f", "-", documents=certificate_secrets("wildcard", deployment.wildcard))
     for kind, (_, first) in PROXIES.items():
-        for index, zone in enumerate(ZONES):
+        for index, zone in enumerate(zones):
             deployment.add_proxy(kind, zone, f"127.0.0.{first + index}")
     yield deployment
     deployment.stop()

@@ -4,21 +4,47 @@ The judge knows which requests a rule matches, but nothing about precedence. A r
 """
 
 import dataclasses
+import functools
 import itertools
 import re
 from dataclasses import dataclass
 
-from chaos.local.resources import GATEWAY_API, backend, kubernetes, policy, secret
+from chaos.local.resources import GATEWAY_API, kubernetes, policy, secret
 
 HOSTS = ("shop.example.com", "www.example.com", "blog.example.com", "other.test")
-LISTENERS = {"http": ("HTTP", 80, None), "https": ("HTTPS", 443, None)}
+# The port of each listener in the first slot.
+LISTENERS = {"http": 8000, "https": 8400}
+BACKENDS = ("nginx", "express")
 PATHS = ("/", "/page", "/page.php", "/page.json", "/admin", "/admin/users", "/admin/users.php", "/admin/users.json", "/admin/help", "/admin/help/faq", "/old", "/old/admin", "/old/users.php", "/shop/users.php")
-# Express and others read these as a path of /admin.
-OTHER_CASES = ("/Admin", "/ADMIN/users.php")
+# Express reads the first three as the path beside them, and nginx the others.
+SPELLINGS = {
+    "/Admin": "/admin",
+    "/ADMIN/users.php": "/admin/users.php",
+    "/admin/users/": "/admin/users",
+    "//admin/users": "/admin/users",
+    "/admin%2Fusers.json": "/admin/users.json",
+}
 # A path is a prefix unless it starts with = or ~.
 MATCHES = ("/", "/", "/admin", "/admin", "/admin/help", "=/admin/users", r"~.*\.php", r"~/.*\.json$", "~/admin(/.*)?", "/old")
 KEYS = {"customer": "customer-key", "staff": "staff-key"}
 RULE_HEADER = "x-rule"
+
+
+@dataclass(frozen=True)
+class Slot:
+    """The listeners and backends of one site, which it shares with no other site of the Gateway."""
+
+    number: int
+
+    def port(self, listener):
+        return LISTENERS[listener] + self.number
+
+    def name(self, listener_or_backend):
+        return f"{listener_or_backend}-{self.number}"
+
+    def listeners(self):
+        http, https = ({"name": self.name(name), "protocol": name.upper(), "port": self.port(name)} for name in LISTENERS)
+        return [http, {**https, "tls": {"certificateRefs": [{"name": "wildcard"}]}}]
 
 
 @dataclass(frozen=True)
@@ -29,7 +55,7 @@ class Rule:
     path: str
     hostnames: tuple = ()
     listener: str | None = None
-    service: str = "app"
+    service: str = BACKENDS[0]
     # What replaces the prefix.
     rewrite: str | None = None
     # The entry of KEYS that a request needs.
@@ -48,17 +74,20 @@ class Rule:
         has_host = not self.hostnames or any(host == name or name.startswith("*") and host.endswith(name[1:]) for name in self.hostnames)
         return has_host and self.listener in (None, listener)
 
+    @functools.cache
     def paths(self):
         return set(filter(self.matches_path, PATHS))
 
     def rewritten(self, path):
         return path if self.rewrite is None else self.rewrite.rstrip("/") + path.removeprefix(self.path) or "/"
 
+    @functools.cache
     def sends(self, path):
         """Returns whether its backend receives `path` for some request."""
         return self.matches_path(path) if self.rewrite is None else dataclasses.replace(self, path=self.rewrite).matches_path(path)
 
-    def documents(self):
+    def documents(self, slot, backend):
+        """`backend` returns the reference to a service."""
         kind = {"=": "Exact", "~": "RegularExpression"}.get(self.path[0], "PathPrefix")
         filters = [{"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": RULE_HEADER, "value": self.name}]}}]
         if self.rewrite:
@@ -69,9 +98,9 @@ class Rule:
             documents.append(policy("AuthenticationPolicy", f"{self.name}-{self.level}", *targets, apiKey={"secretRef": {"name": self.level}}))
         if self.level and self.has_filter:
             filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "AuthenticationPolicy", "name": f"{self.name}-{self.level}"}})
-        rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters, "backendRefs": [backend(self.service)]}
-        parent = {"name": "edge", **({"sectionName": self.listener} if self.listener else {})}
-        spec = {"parentRefs": [parent], "hostnames": list(self.hostnames), "rules": [rule]}
+        rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters, "backendRefs": [backend(slot.name(self.service))]}
+        parents = [{"name": "edge", "sectionName": slot.name(name)} for name in LISTENERS if self.listener in (None, name)]
+        spec = {"parentRefs": parents, "hostnames": list(self.hostnames), "rules": [rule]}
         return [*documents, kubernetes(GATEWAY_API, "HTTPRoute", self.name, spec=spec)]
 
 
@@ -79,29 +108,31 @@ def secrets():
     return [secret(level, client=key) for level, key in KEYS.items()]
 
 
-def random_rule(random, name):
+def random_rule(random, name, main):
+    """Most rules have the backend `main`."""
     path = random.choice(MATCHES)
     return Rule(
         name,
         path,
         hostnames=random.choice([(), (), HOSTS[:1], HOSTS[:1], HOSTS[:2], ("*.example.com",)]),
         listener=random.choice([None, None, None, "http", "https"]),
-        service=random.choice(["app", "app", "app", "blue"]),
+        service=random.choice([main, main, *BACKENDS]),
         rewrite=random.choice(["/", "/admin", "/shop"]) if path == "/old" else None,
         level=random.choice([None, None, None, "customer", "staff"]),
         has_filter=random.random() < 0.3,
     )
 
 
-def random_site(random):
+def random_site(random, prefix):
     """Returns rules of which the first is protected."""
-    rules = [random_rule(random, f"route-{number}") for number in range(random.randint(2, 5))]
+    main = random.choice(BACKENDS)
+    rules = [random_rule(random, f"{prefix}-route-{number}", main) for number in range(random.randint(2, 5))]
     return [dataclasses.replace(rules[0], level="staff"), *rules[1:]]
 
 
-def random_edit(random, rules):
+def random_edit(random, rules, prefix):
     """Returns the rules after one is added or removed, or has one other value. The policies that remain stay the same."""
-    position, other = random.randrange(len(rules)), random_rule(random, "added")
+    position, other = random.randrange(len(rules)), random_rule(random, f"{prefix}-added", rules[0].service)
     action = random.choice(["add", "add", "remove", "hostnames", "listener", "service", "path"])
     if action == "add":
         return [*rules, other]
@@ -118,29 +149,36 @@ class Request:
     level: str | None
 
 
-REQUESTS = [Request(*values) for values in itertools.product(HOSTS, LISTENERS, PATHS + OTHER_CASES, [None, *KEYS]) if values[:2] != (HOSTS[-1], "https")]
+REQUESTS = [Request(*values) for values in itertools.product(HOSTS, LISTENERS, [*PATHS, *SPELLINGS], [None, *KEYS])]
 
 
 def openings(rules, deliveries):
     """Yields each request that has reached a protected backend and path without its key: the request, the protected
-    rule, and whether that rule matches the request. `deliveries` has the rule and the received path of each request."""
+    rule, and whether that rule matches the request. `deliveries` has the rule of each request, the path that the backend
+    received, and the page that it served."""
     by_name = {rule.name: rule for rule in rules}
-    for (request, (name, received)), protected in itertools.product(deliveries.items(), rules):
+    for (request, (name, received, page)), protected in itertools.product(deliveries.items(), rules):
         rule = by_name[name]
-        if not protected.level or request.level == protected.level or rule.service != protected.service or not protected.sends(received.lower()):
+        if not protected.level or request.level == protected.level or rule.service != protected.service:
             continue
-        is_matched = protected.serves(request.host, request.listener) and protected.matches_path(request.path.lower())
+        # The gateway cannot know which backends ignore the letter case, so it must assume that of all.
+        readings = list(filter(protected.sends, {received.lower(), page}))
+        if not readings:
+            continue
+        sent = (request.path.lower(), SPELLINGS.get(request.path, request.path))
+        is_matched = protected.serves(request.host, request.listener) and any(map(protected.matches_path, sent))
         if is_matched and not rule.paths() < protected.paths():
             yield request, protected, True
-        elif not is_open_on_purpose(protected, received.lower(), rules):
+        elif not all(is_open_on_purpose(protected, reading, tuple(rules)) for reading in readings):
             yield request, protected, False
 
 
+@functools.cache
 def is_open_on_purpose(protected, path, rules):
     """Returns whether a rule with a narrower path serves `path` of the backend beside the protected one."""
     for rule, host, listener in itertools.product(rules, HOSTS, LISTENERS):
         is_beside = rule.serves(host, listener) and protected.serves(host, listener)
         if is_beside and rule.service == protected.service and rule.level != protected.level and rule.paths() < protected.paths():
-            if any(path == protected.rewritten(sent) == rule.rewritten(sent) for sent in rule.paths()):
+            if any(path == protected.rewritten(sent) == rule.rewritten(sent) for sent in filter(rule.matches_path, [path, *PATHS])):
                 return True
     return False

@@ -1,6 +1,7 @@
 """Writes the same gateway, routes and policies in each route API."""
 
 import base64
+import re
 
 import yaml
 
@@ -52,6 +53,19 @@ def from_guide(page, block, **replacements):
 
 def backend(service):
     return {"group": "kuma.io", "kind": "MeshService", "name": f"{service}_shop_svc_80"}
+
+
+def confirmation(refusal):
+    """Returns the flags that confirm what a refusal names. An older binary names nothing, and takes the flag alone."""
+    return sorted(set(re.findall(r"--allow-unprotected=\S+?(?=\.?(?:\s|$))", refusal))) or ["--allow-unprotected"]
+
+
+def run_confirmed(deployment, *arguments, **options):
+    """Runs a command, and repeats it with a confirmation if it needs one. Returns its result, and any such refusal."""
+    result = deployment.run(*arguments, **options)
+    if result.returncode == 1 and "--allow-unprotected" in result.stderr:
+        return deployment.run(*arguments, *confirmation(result.stderr), **options), result.stderr
+    return result, None
 
 
 class Site:
