@@ -17,6 +17,7 @@ import time
 
 import pytest
 
+from chaos.edge import backends
 from chaos.kubernetes.cluster import TEST_DIR, Clusters, is_isolated, prepare
 from chaos.kubernetes.gateway_api import download, integrations, pebble
 
@@ -75,6 +76,8 @@ def pytest_runtestloop(session):
     if any(item.get_closest_marker("integrations") for item in session.items):
         integrations()
         pebble()
+    if "policies" in groups:
+        backends.install()
 
     with tempfile.TemporaryDirectory() as directory, concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
         logs = {group: pathlib.Path(directory, group) for group in groups}

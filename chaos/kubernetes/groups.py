@@ -70,6 +70,11 @@ def tenants_group(clusters):
 
 
 @group
+def policies_group(clusters):
+    return install_with_gateway_api(clusters.start())
+
+
+@group
 def production_group(clusters):
     value = "gatewayApi.parameters.resources.requests.cpu=11m"
     cluster = clusters.start()
