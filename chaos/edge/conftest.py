@@ -12,6 +12,8 @@ from chaos.local.resources import APIS, Site, certificate_secrets
 from chaos.local.services import SERVICES, Certificate
 
 ISSUER_PORTS = itertools.count(7000)
+# It takes minutes and turns on mTLS, so it runs only if it is named, as in `make test-policies`.
+collect_ignore = ["test_fields.py"]
 
 
 @pytest.fixture(scope="session")

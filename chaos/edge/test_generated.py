@@ -8,7 +8,7 @@ import os
 
 import pytest
 
-from chaos.edge import backends, results, sites
+from chaos.edge import backends, effects, fields, results, sites
 from chaos.edge.shared_gateway import SharedGateway
 from chaos.harness.clients import request
 from chaos.harness.wait import wait_until
@@ -69,6 +69,15 @@ def real_backends(deployment):
     yield
     for process in processes:
         process.stop()
+
+
+def test_each_field_and_target_kind_has_case():
+    for kind, schema in fields.schemas().items():
+        references = [layout.target(place, "cell", "edge") for place, layout in effects.targets_of(kind) if place != "filter"]
+        covered = {name for case in fields.cases() if case.group.kind == kind for name in case.fields}
+        covered |= {f"targetRefs.{name}" for reference in references for name in reference}
+        assert set(fields.schema_fields(schema)) - covered == set(), f"add a case for {kind} to fields.yaml"
+        assert fields.target_kinds(kind) - {reference["kind"] for reference in references} == set(), f"add a target for {kind} to effects.py"
 
 
 def test_backends_read_each_spelling_as_its_page(real_backends):

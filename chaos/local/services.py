@@ -6,6 +6,7 @@ import datetime
 import http.server
 import json
 import socket
+import ssl
 import threading
 import time
 import uuid
@@ -96,8 +97,12 @@ class Server(http.server.ThreadingHTTPServer):
     # Set it to "hang" or "503" to fail all requests.
     fault = None
 
-    def __init__(self, port):
+    def __init__(self, port, certificate=None):
         super().__init__(("0.0.0.0", port), Handler)
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate.path, certificate.key_path)
+            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         self.connections, self.requests, self.next_part = set(), [], threading.Semaphore(0)
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -148,10 +153,10 @@ class AuthorizationServer(Server):
 class Issuer(Server):
     """Publishes one signing key, and signs tokens with it."""
 
-    def __init__(self, port):
-        self.url = f"http://127.0.0.1:{port}"
+    def __init__(self, port, certificate=None):
+        self.url = f"https://localhost:{port}" if certificate else f"http://127.0.0.1:{port}"
         self.rotate()
-        super().__init__(port)
+        super().__init__(port, certificate)
 
     def rotate(self):
         self.key, self.key_id = rsa.generate_private_key(65537, 2048), str(uuid.uuid4())
