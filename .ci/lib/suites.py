@@ -513,10 +513,16 @@ SELECTIONS = [
     Suite("guides", "the commands in every how-to guide", f"{NEXTEST} --test e2e --profile all docs::guides::"),
     Suite(
         "policies",
-        "the random sites of test-edge, counted in target/bench/policies.json (SITES=500; SEED=1; BIN_DIR=directory)",
-        f'{BUILD_UNLESS_BIN_DIR} && TORII_POLICY_SITES="${{SITES:-500}}" TORII_POLICY_SEED="${{SEED:-1}}" '
-        f"TORII_POLICY_RESULTS=target/bench/policies.json {RUN_PYTHON} chaos/edge -k test_generated",
-        needs=EDGE,
+        "each field of each policy, and random sites, counted in target/bench/policies.json "
+        "(SITES=500; CLUSTER_SITES=10; LEVELS=3; KINDS='a b'; SEED=1; BIN_DIR=directory)",
+        '{ [ -n "$BIN_DIR" ] || $BUILD -p torii-kube; } || exit; '
+        'export TORII_POLICY_SITES="${SITES:-500}" TORII_POLICY_CLUSTER_SITES="${CLUSTER_SITES:-10}" TORII_POLICY_LEVELS="${LEVELS:-3}" '
+        'TORII_POLICY_KINDS="$KINDS" TORII_POLICY_SEED="${SEED:-1}" TORII_POLICY_RESULTS="$PWD/target/bench/policies.json"; '
+        # A part that fails must not keep the others from adding their counts.
+        f'rm -f "$TORII_POLICY_RESULTS"; code=0; {RUN_PYTHON} chaos/edge/test_fields.py || code=1; '
+        f"{RUN_PYTHON} chaos/edge/test_generated.py || code=1; "
+        f'{RUN_PYTHON} chaos/kubernetes --capture=no --scenarios=policies || code=1; exit "$code"',
+        needs=(*EDGE, "a cluster host"),
     ),
     Suite(
         "targetref",
