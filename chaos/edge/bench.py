@@ -45,12 +45,6 @@ class HttpSite(Site):
         return super().gateway(self.listeners)
 
 
-class PortableSite(HttpSite):
-    """Also works with a binary that has no --allow-unprotected."""
-
-    confirmation = ()
-
-
 def start(binary):
     clear_directory()
     deployment = Deployment(binary, nodes=1, zones=EAST)
@@ -116,7 +110,7 @@ def time_route_changes(site, issuer):
 def time_half_protected(binary, api):
     """Returns the times of the changes of a protected and of an open route, in a new deployment."""
     deployment = start(binary)
-    site = PortableSite(deployment, api)
+    site = HttpSite(deployment, api)
     site.listeners = {"none": LISTENERS["none"]}
     # Each host has routes of both sorts, and each protected route has its own policy.
     protected = [f"route-{n}" for n in range(ROUTES) if (n + n // HOSTS) % 2 == 0]
@@ -149,7 +143,7 @@ def policy_costs(record):
     services.start_websocket_server(SERVICES["socket"][1])
     issuer = services.Issuer(7000)
     deployment = start(os.environ["TORII_BENCH_AGAINST"])
-    before = {api: count_instructions(PortableSite(deployment, api), [], {"none": {}})["none"] for api in APIS}
+    before = {api: count_instructions(HttpSite(deployment, api), [], {"none": {}})["none"] for api in APIS}
     deployment.stop()
 
     deployment = start(os.environ["TORII_BINARY"])

@@ -63,15 +63,17 @@ def confirmation(refusal):
 def run_confirmed(deployment, *arguments, **options):
     """Runs a command, and repeats it with a confirmation if it needs one. Returns its result, and any such refusal."""
     result = deployment.run(*arguments, **options)
-    if result.returncode == 1 and "--allow-unprotected" in result.stderr:
-        return deployment.run(*arguments, *confirmation(result.stderr), **options), result.stderr
-    return result, None
+    refusal = None
+    # Skipped policies are refused before the routes are compared. The second refusal repeats what was confirmed.
+    for _ in range(2):
+        if result.returncode == 1 and "--allow-unprotected" in result.stderr:
+            refusal = refusal or result.stderr
+            result = deployment.run(*arguments, *confirmation(result.stderr), **options)
+    return result, refusal
 
 
 class Site:
     """The gateway of one of APIS. Its routes serve shop.example.com, or all hosts below example.com."""
-
-    confirmation = ("--allow-unprotected",)
 
     def __init__(self, deployment, api):
         self.deployment, self.kind, self.is_kuma = deployment, api.split("-")[0], api.startswith("Mesh")
@@ -129,8 +131,8 @@ class Site:
 
     def try_serve(self, *documents, gateway=None, flags=("--wait=60s",)):
         """Replaces everything that was applied before, in one revision. Returns the result of `torii apply`."""
-        arguments = ["apply", "-f", "-", "--owner=test", "--prune", *self.confirmation, *flags]
-        return self.deployment.run(*arguments, documents=[gateway or self.gateway(), *documents])
+        arguments = ["apply", "-f", "-", "--owner=test", "--prune", *flags]
+        return run_confirmed(self.deployment, *arguments, documents=[gateway or self.gateway(), *documents])[0]
 
     def serve(self, *documents, **options):
         result = self.try_serve(*documents, **options)
