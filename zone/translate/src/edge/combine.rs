@@ -125,6 +125,17 @@ impl Combination {
                     cause,
                 }));
         }
+        if let Some(response) = &result.response
+            && let Some(rewrite) = merged.winner("HTTPRouteFilter", "pathRewrite")
+        {
+            let cause = format!(
+                "has no effect, because {} answers the requests: remove one of the two",
+                response.source.resource
+            );
+            result
+                .refused
+                .push((rewrite.source.resource.field("spec.pathRewrite"), cause));
+        }
         let in_effect = policies.authentication.as_deref();
         policies.hidden_credentials =
             protection::hidden_credentials(&listener.attached, &merged, in_effect);
