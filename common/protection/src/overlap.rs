@@ -172,12 +172,42 @@ struct Undecided;
 
 /// Looks for the shortest path that only the first two match.
 fn search(paths: &[&PathMatch], steps: &mut usize) -> Result<Option<String>, Undecided> {
-    let patterns = paths.iter().map(|path| match path {
+    search_rewritten(paths, &[], ["/", "/"], steps)
+}
+
+/// Returns whether a request whose prefix is replaced can get a path that matches `both` and none of `taken`,
+/// while the request's own path matches none of `earlier`. Adds its cost to `steps`.
+pub fn has_rewritten_path(
+    both: [&PathMatch; 2],
+    taken: &[&PathMatch],
+    (prefix, replacement): (&str, &str),
+    earlier: &[&PathMatch],
+    steps: &mut usize,
+) -> bool {
+    // The prefix alone becomes the root, and not the empty path.
+    let root = PathMatch::Exact("/".to_owned());
+    let paths = [&both[..], taken].concat();
+    replacement.is_empty() && has_path([both[0], &root], taken, steps)
+        || !matches!(
+            search_rewritten(&paths, earlier, [replacement, prefix], steps),
+            Ok(None)
+        )
+}
+
+/// Looks for a path that starts with `starts[0]`, and that only the first two of `paths` match. With `starts[1]`
+/// in that place, it must match none of `earlier`.
+fn search_rewritten(
+    paths: &[&PathMatch],
+    earlier: &[&PathMatch],
+    starts: [&str; 2],
+    steps: &mut usize,
+) -> Result<Option<String>, Undecided> {
+    let patterns = paths.iter().chain(earlier).map(|path| match path {
         PathMatch::Exact(path) => Some(format!("{}$", regex_syntax::escape(path))),
         PathMatch::Prefix(path) => Some(format!("{}(/.*)?$", regex_syntax::escape(path))),
         PathMatch::Regex(pattern) => re2::to_anchored_regex(pattern).ok(),
     });
-    *steps += 20 * paths.len() + MAX_STATES;
+    *steps += 20 * (paths.len() + earlier.len()) + MAX_STATES;
     let automaton = DFA::builder()
         // Clearing the cache would invalidate the states that the search holds.
         .configure(
@@ -199,27 +229,44 @@ fn search(paths: &[&PathMatch], steps: &mut usize) -> Result<Option<String>, Und
     bytes.retain(|byte| {
         !b"?#".contains(byte) && classes.insert(automaton.byte_classes().get(*byte))
     });
-    let root = automaton
-        .next_state(cache, start, b'/')
-        .map_err(|_| Undecided)?;
-    let mut pending = VecDeque::from([(root, "/".to_owned())]);
-    let mut seen = BTreeSet::from([root]);
-    while let Some((state, path)) = pending.pop_front() {
+    let mut roots = [start; 2];
+    for (state, text) in roots.iter_mut().zip(starts) {
+        for byte in text.bytes() {
+            *state = automaton
+                .next_state(cache, *state, byte)
+                .map_err(|_| Undecided)?;
+        }
+    }
+    let mut pending = VecDeque::from([(roots, starts[0].to_owned())]);
+    let mut seen = BTreeSet::from([roots]);
+    while let Some((states, path)) = pending.pop_front() {
         *steps += 10;
-        let end = automaton
-            .next_eoi_state(cache, state)
-            .map_err(|_| Undecided)?;
-        if end.is_match()
-            && automaton.match_len(cache, end) == 2
-            && (0..2).all(|index| automaton.match_pattern(cache, end, index).as_usize() < 2)
+        let [of_path, of_request] = states.map(|state| {
+            let end = automaton
+                .next_eoi_state(cache, state)
+                .map_err(|_| Undecided)?;
+            let count = if end.is_match() {
+                automaton.match_len(cache, end)
+            } else {
+                0
+            };
+            let patterns =
+                (0..count).map(|index| automaton.match_pattern(cache, end, index).as_usize());
+            Ok(patterns.collect::<BTreeSet<_>>())
+        });
+        if of_path?.range(..paths.len()).eq(&[0, 1])
+            && of_request?.range(paths.len()..).next().is_none()
         {
             return Ok(Some(path));
         }
         for byte in &bytes {
-            let next = automaton
-                .next_state(cache, state, *byte)
-                .map_err(|_| Undecided)?;
-            if !next.is_dead() && seen.insert(next) {
+            let mut next = states;
+            for state in &mut next {
+                *state = automaton
+                    .next_state(cache, *state, *byte)
+                    .map_err(|_| Undecided)?;
+            }
+            if !next[0].is_dead() && seen.insert(next) {
                 pending.push_back((next, format!("{path}{}", char::from(*byte))));
             }
         }

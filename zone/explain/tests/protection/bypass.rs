@@ -90,3 +90,24 @@ fn path_that_is_open_beside_protected_route_is_no_bypass() {
     zone.write("-route manual; policy staff admin help");
     assert_eq!(zone.problems(), [""; 0]);
 }
+
+#[test]
+fn rewrite_is_reported_only_if_a_protected_expression_misses_its_requests() {
+    let path = json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": "/shop"});
+    let filters = json!([{"type": "URLRewrite", "urlRewrite": {"path": path}}]);
+    let old = route(
+        "old",
+        &["a.com"],
+        json!({"matches": prefix("/old"), "filters": filters}),
+    );
+    for (pattern, count) in [(r".*\.php", 0), (r"/shop/.*\.php", 1)] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!("route php * ~{pattern}; policy staff php; {old}"));
+        assert_eq!(
+            zone.problems().len(),
+            count,
+            "{pattern}: {:#?}",
+            zone.problems()
+        );
+    }
+}

@@ -18,6 +18,7 @@ use torii_protection::overlap::{
 use torii_status_proto::status::v1::Severity;
 
 use super::path_index::PathIndex;
+pub(super) use intersection::path_condition;
 
 /// How many rules one match is put before. Each time costs Envoy the memory of a route, which no budget counts.
 const MAX_PARTS: usize = 4;

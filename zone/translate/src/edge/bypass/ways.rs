@@ -7,11 +7,12 @@ use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, HttpMatch, PathMatch, PathRewrite, Route,
 };
 use torii_protection::overlap::{
-    covers_path, has_path, implies_conditions, is_narrower, may_overlap,
+    covers_path, has_path, has_rewritten_path, implies_conditions, is_narrower, may_overlap,
 };
 
 use super::backends;
 use crate::edge::path_index::PathIndex;
+use crate::edge::precedence::path_condition;
 
 /// How many ways are listed for one check and backend.
 pub(super) const MAX_LISTED: usize = 3;
@@ -75,6 +76,39 @@ impl<'a> Way<'a> {
             }
             (Some(PathRewrite::Regex { .. }), _) => None,
         }
+    }
+
+    /// Returns `false` if earlier expressions take all requests that the route would rewrite to such paths.
+    /// [`Self::taken`] cannot tell what a rewrite makes of an expression.
+    fn avoids_expressions(
+        self,
+        both: [&HttpMatch; 2],
+        taken: &[&PathMatch],
+        steps: &mut usize,
+    ) -> bool {
+        let path = &self.route().matcher.path;
+        let (Some(PathRewrite::Prefix(replacement)), PathMatch::Prefix(prefix)) =
+            (&self.route().rewrite, path)
+        else {
+            return true;
+        };
+        let mut expressions = Vec::new();
+        for earlier in &self.host.routes[..self.position] {
+            if matches!(earlier.matcher.path, PathMatch::Regex(_)) {
+                // A protected match that was put before this route has its path as a condition.
+                let mut matcher = earlier.matcher.clone();
+                let implied = path_condition(path);
+                matcher
+                    .headers
+                    .retain(|header| Some(header) != implied.as_ref());
+                if implies_conditions(both, &matcher) {
+                    expressions.push(&earlier.matcher.path);
+                }
+            }
+        }
+        let paths = both.map(|matcher| &matcher.path);
+        expressions.is_empty()
+            || has_rewritten_path(paths, taken, (prefix, replacement), &expressions, steps)
     }
 
     /// Returns the paths of the backend that the route never sends, because earlier routes take them. Only those
@@ -150,7 +184,9 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
             let taken = [way.taken(both, |_| true), original.taken(both, is_open)].concat();
             steps += way.position + original.position;
             let paths = both.map(|matcher| &matcher.path);
-            if has_path(paths, &taken.iter().collect::<Vec<_>>(), &mut steps)
+            let taken: Vec<_> = taken.iter().collect();
+            if has_path(paths, &taken, &mut steps)
+                && way.avoids_expressions(both, &taken, &mut steps)
                 && found.insert(position)
             {
                 warn(check, way, describe(check, original, way), &mut report);

@@ -36,13 +36,16 @@ pub(super) fn of(route: &Route, other: &Route, steps: &mut usize) -> Route {
     } else {
         other_path
     };
-    matcher
-        .headers
-        .extend(header_pattern(second).map(|pattern| HeaderMatch {
-            name: ":path".to_owned(),
-            value: ValueMatch::Regex(pattern),
-        }));
+    matcher.headers.extend(path_condition(second));
     part
+}
+
+/// Returns a condition that all requests for the paths of a match meet.
+pub(crate) fn path_condition(path: &PathMatch) -> Option<HeaderMatch> {
+    Some(HeaderMatch {
+        name: ":path".to_owned(),
+        value: ValueMatch::Regex(header_pattern(path)?),
+    })
 }
 
 /// Returns the rewrite of a route in a form that does not depend on its match.
