@@ -228,16 +228,28 @@ def referenced_documents():
     ]
 
 
-def translate(numbered):
+def run_offline(numbered, *arguments):
     is_kuma = next(iter(numbered.values())).layout.is_kuma
     proxy = [dataplane("proxy", gateway={"type": "BUILTIN", "tags": {"kuma.io/service": "edge"}})] * is_kuma
     backends = [document for number, cell in numbered.items() for document in backend_documents(cell, number)]
     helpers = [service("helper"), service("helper", "other", endpoints={80: ("192.0.2.11", 8080)})]
     everything = [*referenced_documents(), *helpers, *proxy, *backends, *documents(numbered)]
-    command = [os.environ["TORII_BINARY"], "translate", "-f", "-", "--zone=east", "--show-secrets", "-o=json", "--proxy=proxy" if is_kuma else "--gateway=shop/edge"]
+    command = [os.environ["TORII_BINARY"], *arguments, "-f", "-", "--zone=east", "--proxy=proxy" if is_kuma else "--gateway=shop/edge"]
     result = subprocess.run(command, input="\n---\n".join(map(json.dumps, everything)), capture_output=True, text=True)
+    return result
+
+
+def translate(numbered):
+    result = run_offline(numbered, "translate", "--show-secrets", "-o=json")
     assert result.returncode in (0, 1), result.stderr
     return result
+
+
+def explain(cell):
+    """Returns what `torii explain` prints for a request to the first rule of a cell."""
+    result = run_offline({0: cell}, "explain", f"{cell.layout.protocol.lower()}://{HOST}:{FIRST_PORT}/admin")
+    assert result.stdout, result.stderr
+    return result.stdout
 
 
 def strings(value):

@@ -128,28 +128,13 @@ def test_each_accepted_field_has_effect(deployment, backends, key_servers):
     assert not lines, "\n".join(lines)
 
 
-def overridden_in_status(deployment, trials):
-    """Returns the positions of the trials in which the first policy has the condition `torii.io/Overridden`.
-
-    It is no fault, so `torii translate` does not print it.
-    """
-    numbered = {number: trial.cells()[1] for number, trial in enumerate(trials)}
-    serve(deployment, [each for number, cell in numbered.items() for each in cells.documents({number: cell}, f"cell{number:03}-edge")])
-    overridden = set()
-    for number, trial in enumerate(trials):
-        name = f"cell{number:03}{'-edge' if trial.place == 'gateway' else ''}-first"
-        description = wait_until(lambda: "Accepted" in (text := deployment.torii("describe", trial.case.group.kind, name, "-n", "shop")) and text)
-        if "Overridden" in description:
-            overridden.add(number)
-    return overridden
+def is_shown_as_overridden(trial):
+    """A more specific policy may override a field. That is no fault, so only `torii explain` and `describe` show it."""
+    return re.search(rf"overridden +{trial.case.group.kind} \S+-first\.shop", cells.explain(trial.cells()[1]))
 
 
-def test_no_field_undoes_another_silently(deployment):
+def test_no_field_undoes_another_silently():
     trials = [trial for trial in effects.generate_trials(FIRST_SEED, PAIRS_OF_LEVELS) if trial.case in CASES]
-    undone, silent = effects.find_undone(trials), set()
-    for start in range(0, len(undone), cells.CELLS_PER_RUN):
-        part = undone[start : start + cells.CELLS_PER_RUN]
-        overridden = overridden_in_status(deployment, part)
-        silent |= {str(trial) for number, trial in enumerate(part) if number not in overridden}
+    silent = {str(trial) for trial in effects.find_undone(trials) if not is_shown_as_overridden(trial)}
     results.record(pairs_tried=sum(len(trial.others) for trial in trials), interfering_pairs=len(silent))
     assert not silent, "\n".join(sorted(silent))
