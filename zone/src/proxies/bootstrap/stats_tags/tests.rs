@@ -73,8 +73,8 @@ fn normalize(line: &str) -> Option<String> {
     Some(format!("{name} {}", tags.join(",")))
 }
 
-/// Starts Envoy with these tags and returns its stat names, after waiting for the gRPC and worker
-/// watchdog stats, which appear last.
+/// Starts Envoy with these tags and returns its stat names, after waiting for the stats of gRPC and
+/// of the worker's watchdog and dispatcher, which appear last and in any order.
 async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
     let address = dir.path().join("address");
@@ -96,7 +96,13 @@ async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         let lines = page.body.lines().filter(|line| !line.starts_with('#'));
         let found: BTreeSet<String> = lines.filter_map(normalize).collect();
         let has = |needle: &str| found.iter().any(|line| line.contains(needle));
-        (has("status=\"14\"") && has("watchdog_mega_miss envoy_worker_id")).then_some(found)
+        let last = [
+            "status=\"14\"",
+            "watchdog_mega_miss envoy_worker_id",
+            "listener_manager_dispatcher_loop_duration_us_count",
+            "listener_manager_dispatcher_poll_delay_us_count",
+        ];
+        last.into_iter().all(has).then_some(found)
     };
     eventually("gRPC and worker stats", scrape).await
 }
