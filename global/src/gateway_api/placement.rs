@@ -10,6 +10,7 @@
 //! | RetainedMatches, and its policy | The zones of the gateways that had the matches |
 //! | ACMECertificate, ACMEStatus | The zones of the Gateways that use its Secret, or those of its `mesh` |
 //! | CABundle | Every zone that has a Gateway, and the zones of the policies that refer to it |
+//! | ReferenceGrant | Every zone that has a Gateway, and the zones of the policies that it names |
 //! | Other kinds, which hold no secrets | Every zone that has a Gateway |
 //!
 //! Only objects of the global control plane count, so a zone cannot ask for a certificate.
@@ -227,6 +228,7 @@ impl GatewayPlacement {
                 links
             }
             "ACMECertificate" => edge::certificate_links(resource),
+            "ReferenceGrant" => edge::grant_links(resource),
             "RetainedMatches" => edge::retained_links(resource),
             kind if has_parents(kind) && gateway_api::is_kind(kind) => self.parent_links(resource),
             kind if policy_kind(kind).is_some() => edge::policy_links(resource),
@@ -332,7 +334,9 @@ impl GatewayPlacement {
                     ancestors.insert(ancestor.clone());
                 }
                 Node::Target(target) => ancestors.extend(self.target_ancestors(target)),
-                Node::Secret(_) | Node::Object(_) => pending.extend(self.graph.sources(node)),
+                Node::Secret(_) | Node::Policies { .. } | Node::Object(_) => {
+                    pending.extend(self.graph.sources(node))
+                }
             }
         }
         ancestors

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use torii_resource::edge::{ACMECertificate, FieldRole, PolicyFields, RetainedMatches};
-use torii_resource::gateway_api::{EDGE_KINDS, MESH_GROUP, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{
+    EDGE_KINDS, MESH_GROUP, NamespacedName, ReferenceGrant, SourceMeta,
+};
 use torii_resource::{JsonKind as _, Resource, ResourceKey, edge};
 
 use super::graph::{Ancestor, Link, Node};
@@ -28,6 +30,27 @@ pub(super) fn policy_links(policy: &Resource) -> BTreeSet<Link> {
     let spec = serde_json::from_slice(&policy.spec).unwrap_or_default();
     for reference in edge::references(&spec) {
         links.insert((Node::Object(reference.resource(&namespace)), node.clone()));
+    }
+    let policies = Node::Policies {
+        kind: policy.key.kind.as_str().to_owned(),
+        namespace: namespace.to_string(),
+    };
+    links.insert((policies, node));
+    links
+}
+
+/// A policy of a MeshGateway can be in a zone without any Gateway, and needs its grants there too.
+pub(super) fn grant_links(stored: &Resource) -> BTreeSet<Link> {
+    let grant = ReferenceGrant::decode(&stored.spec).unwrap_or_default();
+    let mut links = BTreeSet::new();
+    for from in grant.from {
+        if edge::policy_kind(&from.kind).is_some() {
+            let policies = Node::Policies {
+                kind: from.kind,
+                namespace: from.namespace,
+            };
+            links.insert((Node::Object(stored.key.clone()), policies));
+        }
     }
     links
 }

@@ -22,6 +22,11 @@ pub(super) enum Node {
     Target(ResourceKey),
     /// A TLSSecret as listeners use it. It goes only with Gateways, so the graph has no cycle.
     Secret(ResourceKey),
+    /// The edge policies of one kind in one namespace, as a ReferenceGrant names them.
+    Policies {
+        kind: String,
+        namespace: String,
+    },
     /// Any other object, which has the ancestors of its sources.
     Object(ResourceKey),
 }
@@ -92,7 +97,7 @@ impl Graph {
             }
         }
         let keys = found.into_iter().filter_map(|node| match node {
-            Node::Ancestor(_) => None,
+            Node::Ancestor(_) | Node::Policies { .. } => None,
             Node::Target(key) | Node::Secret(key) | Node::Object(key) => Some(key),
         });
         keys.collect()

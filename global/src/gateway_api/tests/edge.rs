@@ -246,3 +246,37 @@ async fn status_names_the_kuma_zone_that_does_not_get_a_restricted_gateway() {
     }
     store.shutdown().await;
 }
+
+#[tokio::test]
+async fn grant_follows_policy_to_zone_without_gateway() {
+    let global = Fixture::new().await;
+    let gateway = Resource::new::<MeshGateway>("default", "edge", &kuma::MeshGateway::default());
+    let proposal = Proposal {
+        changes: vec![create(gateway)],
+        ..Proposal::default()
+    };
+    global.summed.store.propose(proposal).await.unwrap();
+    for namespace in ["shop", "bank"] {
+        let from =
+            json!({ "group": "torii.io", "kind": "AuthenticationPolicy", "namespace": namespace });
+        let spec = json!({ "from": [from], "to": [{ "group": "", "kind": "Service" }] });
+        let name = format!("from-{namespace}.keys");
+        global.create("ReferenceGrant", &name, None, spec).await;
+    }
+    assert_eq!(global.placed("east"), [""; 0]);
+    let mut placement = GatewayPlacement::new(&global.summed.store.view());
+
+    let spec = json!({ "targetRefs": target("MeshGateway", "edge") });
+    global
+        .create("AuthenticationPolicy", "login.shop", None, spec)
+        .await;
+
+    assert_eq!(global.placed("east"), ["from-shop.keys", "login.shop"]);
+    let policy = ResourceKey::new("AuthenticationPolicy", "", "login.shop");
+    let grant = ResourceKey::new("ReferenceGrant", "", "from-shop.keys");
+    match placement.update(&global.summed.store.view(), &[&policy].into()) {
+        Moved::All => {}
+        Moved::Only(keys) => assert!(keys.contains(&grant), "{keys:?}"),
+    }
+    global.summed.store.shutdown().await;
+}
