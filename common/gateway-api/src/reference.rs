@@ -147,7 +147,7 @@ impl<'a> ObjectReader<'a> {
             });
         is_granted.then_some(()).ok_or_else(|| {
             let message = format!(
-                "no ReferenceGrant allows {from_kind}s in namespace {from_namespace} to refer to {kind} {to}: create one in namespace {}",
+                "no ReferenceGrant allows the kind {from_kind} in namespace {from_namespace} to refer to {kind} {to}: create one in namespace {}",
                 to.namespace
             );
             ApiFailure::new("RefNotPermitted", message)
