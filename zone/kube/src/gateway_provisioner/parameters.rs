@@ -100,8 +100,11 @@ impl ReferencedParameters {
             return class.settings();
         };
         let name = of_gateway.name_any();
+        let has_tolerations = of_gateway.spec.pod_template.spec.tolerations.is_some();
         let merged = if of_gateway.spec.daemon_set.is_some() {
             Err("spec.daemonSet: only the parameters of a GatewayClass can open host ports. Remove the field, and use a class that has it".to_owned())
+        } else if has_tolerations && class.spec.daemon_set.is_some() {
+            Err("spec.podTemplate.spec.tolerations: only the parameters of the GatewayClass can open host ports on tainted nodes. Move the field there".to_owned())
         } else {
             class.overridden_by(&of_gateway)
         };

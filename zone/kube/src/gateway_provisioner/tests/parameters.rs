@@ -145,7 +145,15 @@ fn only_class_opens_host_ports_and_only_for_its_namespaces() {
 
     let replicas = json!({ "replicas": 2 });
     let budget = json!({ "disruptionBudget": { "maxUnavailable": 2 } });
+    let anywhere =
+        json!({ "podTemplate": { "spec": { "tolerations": [{ "operator": "Exists" }] } } });
     for (namespace, of_class, of_gateway, expected) in [
+        (
+            "infra",
+            &class,
+            &anywhere,
+            "own: spec.podTemplate.spec.tolerations:",
+        ),
         ("bank", &class, &none, "namespace bank may not use"),
         ("shop", &none, &class, "own: spec.daemonSet:"),
         ("infra", &class, &class, "own: spec.daemonSet:"),
