@@ -265,7 +265,7 @@ impl ListenerOwner {
 }
 
 /// Returns the indexes of the listeners whose port the author of a ListenerSet may not use, each with the reason.
-/// Another Gateway or program of the host may need that port.
+/// Another Gateway or program of the host may need that port, or the Gateway itself for failover.
 pub(crate) fn forbidden_ports(
     set: &ApiObject<api::ListenerSet>,
     gateway: &ApiObject<MeshedGateway>,
@@ -273,10 +273,15 @@ pub(crate) fn forbidden_ports(
 ) -> Vec<(usize, ApiFailure)> {
     let mut found = Vec::new();
     let name = &gateway.meta.name;
-    if !objects.sets_of_tenants.contains(&set.meta.key) || set.meta.name.namespace == name.namespace
-    {
+    if set.meta.name.namespace == name.namespace {
         return found;
     }
+    let shares_host = objects.sets_of_tenants.contains(&set.meta.key);
+    let failover_port = objects
+        .failover
+        .gateways
+        .get(name)
+        .map(|failover| failover.port);
     for (index, api::Listener { port, .. }) in set.spec.listeners.iter().enumerate() {
         let is_open = gateway
             .spec
@@ -284,7 +289,13 @@ pub(crate) fn forbidden_ports(
             .listeners
             .iter()
             .any(|other| other.port == *port);
-        if !is_open
+        if !is_open && failover_port == Some(*port) {
+            let message = format!(
+                "spec.listeners[{index}].port: {port} is the failover port of Gateway {name}: use another"
+            );
+            found.push((index, ApiFailure::new("PortUnavailable", message)));
+        } else if shares_host
+            && !is_open
             && !gateway
                 .spec
                 .tenant_ports

@@ -208,6 +208,11 @@ impl GatewayResolver {
         self.update_edge_policies();
         changes.owners = self.update_listeners();
         self.update_listener_policies(mesh);
+        // A policy sets the failover port, which the ListenerSets of other namespaces must then leave.
+        if !self.owner_inputs.dirty.is_empty() {
+            changes.owners.extend(self.update_listeners());
+            self.update_listener_policies(mesh);
+        }
         // Listener policies and routes both mark the Services that they use.
         self.update_routes(mesh, &mut changes);
         for service in std::mem::take(&mut self.dirty_services) {

@@ -131,7 +131,8 @@ impl GatewayResolver {
         if table.get(name).map(Arc::as_ref) == new.as_ref() {
             return;
         }
-        table.remove(name);
+        let old_port = table.remove(name).map(|old| old.port);
+        let has_moved = old_port != new.as_ref().map(|new| new.port);
         table.extend(new.map(|new| (name.clone(), Arc::new(new))));
         for owner in self
             .objects
@@ -141,6 +142,9 @@ impl GatewayResolver {
             self.listener_policy_inputs
                 .dirty
                 .insert(owner.meta.key.clone());
+            if has_moved && owner.meta.name.namespace != name.namespace {
+                self.owner_inputs.dirty.insert(owner.meta.key.clone());
+            }
             let parent = ResolverInput::Parent(owner.parent.kind, owner.meta.name.clone());
             self.route_inputs.invalidate(&parent);
         }

@@ -487,3 +487,23 @@ fn health_endpoint_checks_responses_only_while_another_zone_is_healthy() {
     assert_eq!(checked.len(), 2);
     assert!(checked.iter().all(|endpoint| endpoint.port == 15_443));
 }
+
+#[test]
+fn listener_set_of_another_namespace_cannot_take_the_failover_port() {
+    let mut zone = Zone::new();
+    let shared = "gatewayClassName: torii-global, listeners: [{name: http, port: 8080, protocol: HTTP}], allowedListeners: {namespaces: {from: All}}";
+    zone.put(&global("Gateway", "edge", shared));
+    let set = "parentRef: {name: edge, namespace: ns}, listeners: [{name: own, port: 15443, protocol: HTTP}]";
+    let set = global("ListenerSet", "team", set).replacen("ns_global", "shop_global", 1);
+    zone.put(&set.replacen("namespace: ns", "namespace: shop", 1));
+    for (port, listeners) in [(15_443, 1), (15_444, 2), (15_443, 1)] {
+        zone.put(&policy(
+            "Gateway",
+            "edge",
+            &format!("port: {port}, {ZONES}"),
+        ));
+        let gateway = zone.ir();
+        assert_eq!(gateway.failover_port.map(|found| found.port), Some(port));
+        assert_eq!(gateway.listeners.len(), listeners, "{port}");
+    }
+}
