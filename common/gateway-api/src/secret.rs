@@ -53,7 +53,7 @@ impl ParsedSecret {
             parse_with(client_certificate)
         };
         if let (Ok(current), Some(previous)) = (&server.current, &server.previous)
-            && let Err(reason) = current.certificate.check_started(&previous.certificate)
+            && let Err(reason) = current.certificate.check_dates(&previous.certificate)
         {
             server.current = Err(reason);
         }

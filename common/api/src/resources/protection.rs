@@ -67,7 +67,7 @@ pub(crate) fn review(
 
     let mut removals = Removals::default();
     if !is_forwarded {
-        removals.side_effects = certificates::expired_replacements(view, &proposal.changes);
+        removals.side_effects = certificates::invalid_replacements(view, &proposal.changes);
     }
     let write = api.protection.read(view, &proposal.changes);
     if write.changes_routing {

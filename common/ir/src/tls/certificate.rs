@@ -141,13 +141,19 @@ impl ServerCertificate {
     }
 
     /// Returns the Unix time in seconds until which `previous` must be served in place of this one: if
-    /// at `now` this one is not valid yet, and `previous` is valid.
+    /// at `now` this one has expired or is not valid yet, and `previous` is valid.
     pub fn postponed_until(&self, previous: &Self, now: i64) -> Option<i64> {
         let validity = self.validity()?;
         let previous = previous.validity()?;
         let is_valid =
             (previous.not_before.timestamp()..=previous.not_after.timestamp()).contains(&now);
-        Some(validity.not_before.timestamp()).filter(|start| is_valid && now < *start)
+        if !is_valid {
+            None
+        } else if validity.not_after.timestamp() < now {
+            Some(previous.not_after.timestamp() + 1)
+        } else {
+            Some(validity.not_before.timestamp()).filter(|start| now < *start)
+        }
     }
 
     /// Returns whether the leaf has expired at `now`, in Unix seconds.
@@ -159,10 +165,16 @@ impl ServerCertificate {
     /// Checks this certificate against the last known good version that the zone has kept.
     ///
     /// # Errors
-    /// Fails if it starts later, because the zone keeps that version only
+    /// Fails if it ends earlier or starts later, because the zone keeps that version only
     /// [while it must be served](Self::postponed_until).
-    pub fn check_started(&self, last_known_good: &Self) -> Result<(), String> {
+    pub fn check_dates(&self, last_known_good: &Self) -> Result<(), String> {
         match (self.validity(), last_known_good.validity()) {
+            (Some(validity), Some(previous)) if validity.not_after < previous.not_after => {
+                Err(format!(
+                    "the certificate is not valid before {} or after {}",
+                    validity.not_before, validity.not_after
+                ))
+            }
             (Some(validity), Some(previous)) if validity.not_before > previous.not_before => {
                 Err(format!(
                     "the certificate is not valid before {}",

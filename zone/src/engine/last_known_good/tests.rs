@@ -323,22 +323,41 @@ async fn oversized_version_is_not_saved() {
     assert!(reasons(&fixture.render()).contains("the listener is not served"));
 }
 
+/// Returns both kinds of Secret, with a certificate that is valid for two days from this many seconds on.
+fn starting_in(seconds: i64) -> String {
+    let start = clock::now().as_second() + seconds;
+    let mut params = rcgen::CertificateParams::new(["a.com".to_owned()]).unwrap();
+    params.not_before =
+        rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(start.unsigned_abs());
+    params.not_after = params.not_before + Duration::from_secs(2 * 86_400);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let chain = params.self_signed(&key).unwrap().pem();
+    let key = key.serialize_pem();
+    let spec = serde_json::json!({ "certificate": chain, "key": key });
+    format!(
+        "{}\n---\n{{type: TLSSecret, name: site.shop, spec: {spec}}}",
+        secret("of-a", &(chain + &key))
+    )
+}
+
+#[tokio::test]
+async fn expired_certificate_does_not_replace_a_valid_one() {
+    let mut fixture = Fixture::new(GATEWAY).await;
+    fixture.put(&starting_in(-60)).await;
+    let valid = fixture.render();
+    fixture.put(&starting_in(-3 * 86_400)).await;
+    let kept = fixture.render();
+    assert_eq!(kept.resources, valid.resources);
+    assert!(reasons(&kept).contains("or after"), "{kept:?}");
+    assert_eq!(fixture.saved_versions(), ["of-a", "site.shop"]);
+
+    fixture.put(&starting_in(-30)).await;
+    assert_ne!(fixture.render().resources, valid.resources);
+    assert!(fixture.saved_versions().is_empty());
+}
+
 #[tokio::test]
 async fn certificate_takes_effect_when_it_becomes_valid() {
-    let starting_in = |seconds: i64| {
-        let start = clock::now().as_second() + seconds;
-        let mut params = rcgen::CertificateParams::new(["a.com".to_owned()]).unwrap();
-        params.not_before =
-            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(start.unsigned_abs());
-        let key = rcgen::KeyPair::generate().unwrap();
-        let chain = params.self_signed(&key).unwrap().pem();
-        let key = key.serialize_pem();
-        let spec = serde_json::json!({ "certificate": chain, "key": key });
-        format!(
-            "{}\n---\n{{type: TLSSecret, name: site.shop, spec: {spec}}}",
-            secret("of-a", &(chain + &key))
-        )
-    };
     let mut fixture = Fixture::new(GATEWAY).await;
     fixture.put(&starting_in(-60)).await;
     let valid = fixture.render();

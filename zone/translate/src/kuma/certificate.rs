@@ -141,7 +141,7 @@ impl CertificateCache {
             let previous = ServerCertificate::parse(previous).ok()?;
             ServerCertificate::parse(data.bytes())
                 .ok()?
-                .check_started(&previous)
+                .check_dates(&previous)
                 .err()
         });
         versions::parse_secret(data, |text| {

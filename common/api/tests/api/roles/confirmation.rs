@@ -72,3 +72,31 @@ async fn expired_certificate_replaces_a_valid_one_only_if_confirmed() {
         .stores("allow site.blog", "PUT", APPLY, Some(&expired))
         .await;
 }
+
+#[tokio::test]
+async fn inline_certificate_that_is_not_valid_replaces_no_valid_one() {
+    let fixture = protected("HTTPRoute").await;
+    let admin = User::admin(&fixture);
+    let day = std::time::Duration::from_secs(86_400);
+    let start = jiff::Timestamp::now() - 40 * day;
+    let ca = torii_auth::tls::Ca::generate("test", start).unwrap();
+    let [expired, valid, future] = [0, 30, 50].map(|days| {
+        let issued = ca
+            .issue("a", ["a.test"], 20 * day, start + days * day)
+            .unwrap();
+        let text = issued.certificate_pem + &issued.key_pem;
+        let tls =
+            serde_json::json!({"mode": "TERMINATE", "certificates": [{"inlineString": text}]});
+        let gateway = serde_json::json!({
+            "type": "MeshGateway", "mesh": "default", "name": "inline",
+            "selectors": [{"match": {"kuma.io/service": "inline"}}],
+            "conf": {"listeners": [{"port": 8443, "protocol": "HTTPS", "tls": tls}]},
+        });
+        gateway.to_string()
+    });
+    admin.applies(&valid).await;
+    for (document, text) in [(expired, "an expired one"), (future, "not valid yet")] {
+        let refused = admin.call("PUT", APPLY, Some(&document)).await;
+        assert!(detail(&refused).contains(text), "{}", refused.text());
+    }
+}
