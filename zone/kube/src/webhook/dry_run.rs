@@ -73,7 +73,8 @@ impl ControlPlaneChecker {
         }
     }
 
-    /// Denies only a change that opens protected requests which a zone cannot close.
+    /// Denies only a change that opens protected requests which a zone cannot close, or a match that Envoy
+    /// could not serve.
     async fn check_routing(&self, change: &RoutingChange, response: &mut AdmissionResponse) {
         let review = async {
             let mut refusal = self.review(change).await?;
@@ -103,6 +104,9 @@ impl ControlPlaneChecker {
             [(global, _), _] if global.has(parent_kind, &change.parent.name).await => global,
             all => &all.last()?.0,
         };
+        if change.violations.is_some() && target.has(parent_kind, &change.parent.name).await {
+            return change.violations.clone();
+        }
         let client = target.reviewing(change.confirmations.clone());
         let result = match &change.document {
             Some(document) => Box::pin(client.dry_run(document.clone())).await,

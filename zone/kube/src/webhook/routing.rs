@@ -1,14 +1,15 @@
 //! Selects the changes to Gateway API's objects that can open protected requests.
 //!
-//! The objects may belong to another controller, so the webhook checks nothing else about them.
+//! The objects may belong to another controller, so the webhook checks only their regular expressions
+//! besides, and only if the parent is Torii's.
 
 use kube::core::DynamicObject;
 use kube::core::admission::{AdmissionRequest, Operation};
-use serde_json::json;
-use torii_resource::ResourceKey;
+use serde_json::{Value, json};
 use torii_resource::edge::Confirmations;
 use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef, label};
 use torii_resource::meta::label::{CLUSTER, NAMESPACE};
+use torii_resource::{AdmissionContext, JsonKind, Mode, ResourceKey};
 
 use crate::resource_sync::ClusterOrigin;
 
@@ -34,6 +35,8 @@ pub(super) struct RoutingChange {
     pub(super) parent: ResourceKey,
     /// The resource in Universal format, or `None` for a delete.
     pub(super) document: Option<String>,
+    /// Why `torii apply` would refuse a route that the CRD accepts.
+    pub(super) violations: Option<String>,
     /// From the object's annotation.
     pub(super) confirmations: Confirmations,
 }
@@ -84,7 +87,13 @@ impl RoutingChange {
         let document = json!({ "type": kind, "name": name, "labels": labels, "spec": spec });
         let annotations = object.metadata.annotations.as_ref();
         let confirmed = annotations.and_then(|all| all.get(label::ALLOW_UNPROTECTED));
+        let violations = match kind {
+            "HTTPRoute" if !is_delete => strict_violations::<api::HTTPRoute>(&name, spec),
+            "GRPCRoute" if !is_delete => strict_violations::<api::GRPCRoute>(&name, spec),
+            _ => None,
+        };
         Some(Self {
+            violations,
             key,
             parent,
             document: (!is_delete).then(|| document.to_string()),
@@ -93,4 +102,15 @@ impl RoutingChange {
                 .unwrap_or_default(),
         })
     }
+}
+
+fn strict_violations<K: JsonKind>(name: &str, spec: &Value) -> Option<String> {
+    let context = AdmissionContext {
+        mode: &Mode::Global,
+        mesh: "",
+        name,
+        create: true,
+    };
+    let violations = K::validate_strict(&K::decode(spec.to_string().as_bytes()).ok()?, &context);
+    (!violations.is_empty()).then(|| violations.to_string())
 }

@@ -140,6 +140,23 @@ fn policies_are_enforced_and_report_their_status() {
     fixture.run("delete httproute/help authorizationpolicy/guard");
     fixture.wait_for_response("web", "/plain", 302);
 
+    // Only a route of Torii must have the syntax of RE2.
+    let unsupported = |parent: &str| {
+        let matches = "[{ path: { type: RegularExpression, value: '/a(?!b)' } }]";
+        format!(
+            "{{ apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{ name: other }}, spec: {{ parentRefs: [{{ name: {parent} }}], rules: [{{ matches: {matches} }}] }} }}"
+        )
+    };
+    let dry_run = |parent| {
+        fixture.kubectl(
+            "apply --dry-run=server -f -",
+            &format!("---\n{}", unsupported(parent)),
+        )
+    };
+    let refusal = dry_run("edge").unwrap_err();
+    assert!(refusal.contains("matches[0].path.value"), "{refusal}");
+    dry_run("of-another-controller").unwrap();
+
     // A misspelled field is refused. Without the webhook it is kept, and closes the route.
     let misspelled = policy(
         "AuthorizationPolicy",
