@@ -25,7 +25,7 @@ use super::state::{self, StoredAccount};
 use crate::context::{key_of, put_object, read, remove};
 use crate::workers::GroupLimit;
 use crate::{IssuerContext, TenantNetworks};
-use conditions::{answers_challenges, is_accepted, is_undecided};
+use conditions::{answers_challenges, is_accepted, is_accepted_as_stored, is_undecided};
 
 const ACTOR: &str = "reconciler acme";
 /// How long an order waits for the gateways to have the route of its challenges.
@@ -284,7 +284,10 @@ impl Worker {
         let is_renewal =
             current.is_some_and(|issued| issued.missing(&self.job.spec.dns_names).is_empty());
         let status = (self.shared.certificate_status)(&self.job.name);
-        if is_renewal && status.is_some_and(|status| is_undecided(&status)) {
+        if is_renewal
+            && status.is_some_and(|status| is_undecided(&status))
+            && is_accepted_as_stored(&self.shared.context.store.view(), &self.job.resource)
+        {
             return Ok(());
         }
         Err(Failure::of_field(

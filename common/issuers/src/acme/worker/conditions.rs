@@ -1,8 +1,16 @@
 //! Reads what the gateways say about a certificate. Pure: no I/O, clock or randomness.
 
+use std::sync::Arc;
+
+use torii_gateway_api::GatewayResolver;
+use torii_resource::Resource;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, ObjectStatus, PROGRAMMED, find,
 };
+use torii_resource::gateway_api::{EDGE_KINDS, KINDS, SUPPORTING_KINDS, SourceMeta};
+use torii_resource::labels::ORIGIN_ZONE;
+use torii_resource::meta::label::ORIGIN;
+use torii_store::View;
 
 /// Returns whether any Gateway has accepted this generation of a certificate.
 pub(super) fn is_accepted(status: &ObjectStatus, generation: i64) -> bool {
@@ -11,6 +19,28 @@ pub(super) fn is_accepted(status: &ObjectStatus, generation: i64) -> bool {
             .parents
             .iter()
             .any(|parent| find(&parent.conditions, ACCEPTED).is_some_and(ApiCondition::holds))
+}
+
+/// Returns whether a zone that had all of the global control plane's `view` would accept a certificate.
+pub(super) fn is_accepted_as_stored(view: &View, certificate: &Resource) -> bool {
+    let mut resolver = GatewayResolver::default();
+    resolver.use_placeholders();
+    let kinds = KINDS.iter().chain(&EDGE_KINDS).chain(&SUPPORTING_KINDS);
+    for kind in kinds.filter(|kind| !kind.ends_with("Route")) {
+        for stored in view.list(kind) {
+            if stored.label(ORIGIN) == Some(ORIGIN_ZONE) {
+                continue;
+            }
+            // Only a zone stores global objects under other names.
+            let mut resource = Resource::clone(stored);
+            resource.labels.remove(ORIGIN);
+            // What cannot be decoded counts as missing.
+            let _ = resolver.put(&stored.key, Some(&Arc::new(resource)), None);
+        }
+    }
+    resolver.flush(&|_, _| None, &|_| None);
+    let status = resolver.statuses().get(&certificate.key);
+    status.is_some_and(|status| is_accepted(status, SourceMeta::of(certificate).generation))
 }
 
 /// Returns whether a Gateway lacks the answer of a zone, and none of its other zones refuses.
