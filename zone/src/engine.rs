@@ -113,6 +113,7 @@ pub(crate) struct Engine {
     config_errors: ConfigErrors,
     excluded: ExcludedDataplanes,
     problems: ProblemSources,
+    bypasses: torii_translate::ZoneBypasses,
     traffic_health: TrafficHealth,
     policy_usage: PolicyUsage,
     /// By the first connected proxy of each gateway group.
@@ -159,6 +160,7 @@ impl Engine {
             config_errors: ConfigErrors::default(),
             excluded: ExcludedDataplanes::default(),
             problems: ProblemSources::default(),
+            bypasses: torii_translate::ZoneBypasses::default(),
             traffic_health: TrafficHealth::default(),
             policy_usage: PolicyUsage::default(),
             remote_backends: BTreeMap::new(),

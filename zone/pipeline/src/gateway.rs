@@ -12,7 +12,7 @@ use imbl::ordmap::DiffItem;
 
 use torii_index::{GatewayGroupView, GatewayView};
 use torii_ir as ir;
-use torii_translate::{Translation, Translator};
+use torii_translate::{GatewayWays, Translation, Translator};
 
 use torii_render::GatewayRenderer;
 use torii_render::ecds::RateLimitFilters;
@@ -92,6 +92,11 @@ impl GroupRenderer {
     /// Returns the IR of the last render.
     pub fn gateway(&self) -> Option<&torii_ir::Gateway> {
         self.last.as_ref().map(|last| &last.translation.gateway)
+    }
+
+    /// Returns the ways to the backends in the last render.
+    pub fn ways(&self) -> Option<&GatewayWays> {
+        self.last.as_ref().map(|last| &*last.translation.ways)
     }
 
     /// Returns the IR of `view` without rendering it.

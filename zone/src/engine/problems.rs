@@ -33,6 +33,8 @@ pub(crate) struct ProblemSources {
     pub(crate) traffic: Vec<Problem>,
     /// Resources in place of which canaries serve a candidate.
     pub(crate) rollouts: Vec<Problem>,
+    /// Ways through one gateway to a backend that another protects.
+    pub(crate) bypasses: Vec<Diagnostic>,
     /// CA errors by mesh name.
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
@@ -81,12 +83,23 @@ impl ProblemSources {
             .chain(self.degraded_services.iter().map(DegradedService::problem))
             .chain(self.failing_backends.iter().cloned())
             .chain(errors.problems())
+            .chain(self.bypasses.iter().map(bypass))
             .chain(self.traffic.iter().cloned())
             .chain(self.rollouts.iter().cloned())
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         all
     }
+}
+
+fn bypass(found: &Diagnostic) -> Problem {
+    problem(
+        ProblemCode::InvalidConfiguration,
+        &found.resource,
+        found.severity,
+        &found.field,
+        found.reason.as_str(),
+    )
 }
 
 fn missing_mesh(proxy: &ProxyId) -> Problem {

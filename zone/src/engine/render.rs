@@ -155,6 +155,12 @@ impl GroupRenderers {
         self.groups.get(&key)?.renderer.gateway()
     }
 
+    /// Returns the ways to the backends that a group's connected members were last given.
+    pub(super) fn ways(&self, view: &GatewayGroupView) -> Option<&torii_translate::GatewayWays> {
+        let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+        self.groups.get(&key)?.renderer.ways()
+    }
+
     /// Returns the IR of exactly this view, if it has been rendered.
     pub(super) fn current_gateway(
         &self,

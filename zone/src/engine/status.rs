@@ -133,6 +133,7 @@ impl Engine {
             excluded: self.excluded.problems().collect(),
             traffic: self.traffic_health.problems(),
             rollouts: self.rollout_problems(),
+            bypasses: self.bypasses_between_gateways(),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
             failing_backends: self.failing_backends(&degraded),
@@ -164,6 +165,17 @@ impl Engine {
             }
             changed
         });
+    }
+
+    /// Returns the warnings about the connected gateways that reach what another protects.
+    fn bypasses_between_gateways(&mut self) -> Vec<torii_ir::Diagnostic> {
+        let status = self.status.borrow();
+        let gateways = status
+            .gateways
+            .keys()
+            .filter(|id| self.groups.count() > 1 && self.snapshots.is_connected(id))
+            .filter_map(|id| self.groups.ways(&self.index.view(id)?.group));
+        self.bypasses.update(gateways)
     }
 
     /// Returns a problem for each route backend whose endpoints all fail or have no address.

@@ -21,7 +21,7 @@ use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostic, Diagnostics, ResourceRef};
 use torii_resource::kinds;
 
-use crate::edge::{self, health::ProbeClusters, needs::PolicyNeeds};
+use crate::edge::{self, bypass::GatewayWays, health::ProbeClusters, needs::PolicyNeeds};
 use crate::gateway_api::{ApiInput, GatewayApiTranslator, failover};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::listener::{self, ListenerPort};
@@ -47,6 +47,8 @@ pub struct Translation {
     /// Translates the rest for each proxy. It stays the same `Arc` while its results and the
     /// gateway's listeners are unchanged.
     pub proxies: Arc<ProxyTranslator>,
+    /// What [`ZoneBypasses`](crate::ZoneBypasses) compares with other gateways.
+    pub ways: Arc<GatewayWays>,
     /// Configuration that is not served, and why. Sorted.
     pub errors: Vec<Diagnostic>,
     /// Warnings about configuration that is served, such as a backend without endpoints. Sorted.
@@ -113,7 +115,10 @@ impl Translator {
         self.update_policy_clusters(view);
         self.routing.report(&mut report);
         edge::kuma::report_unused_fields(view, &mut report);
-        edge::bypass::streams::report(&listeners, &mut report);
+        edge::bypass::streams::report(
+            listeners.iter().map(|listener| (None, listener)),
+            &mut report,
+        );
 
         let mesh = &view.upstreams.mesh;
         let needs_mesh_ca =
@@ -141,6 +146,7 @@ impl Translator {
         self.report_ineffective(view, &gateway, &mut report);
         let (errors, notes) = report.finish();
         Translation {
+            ways: Arc::new(GatewayWays::new(&gateway, &self.routing.bypasses)),
             gateway,
             proxies: self.proxies.clone(),
             errors,

@@ -42,6 +42,7 @@ pub mod upstream;
 pub mod versions;
 pub mod zone_proxy;
 
+pub use edge::bypass::{GatewayWays, ZoneBypasses};
 pub use gateway::{ProxyTranslator, Translation, Translator};
 pub use gateway_api::xds_names::{listener_uses, route_uses};
 pub use sidecar::SidecarTranslator;

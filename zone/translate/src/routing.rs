@@ -102,7 +102,7 @@ pub(crate) struct RoutingCache {
     /// By name, which includes the gateway name and the port.
     tables: BTreeMap<Arc<str>, CachedTable>,
     pub(crate) clusters: ClusterCache,
-    bypasses: Bypasses,
+    pub(crate) bypasses: Bypasses,
 }
 
 impl RoutingCache {

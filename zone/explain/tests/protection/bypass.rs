@@ -1,6 +1,7 @@
 //! Status names each other way to a protected backend and path (decision 058).
 
 use serde_json::json;
+use torii_translate::ZoneBypasses;
 
 use crate::precedence::{prefix, route};
 use crate::zone::{APIS, Zone};
@@ -52,6 +53,41 @@ fn second_listener_is_reported() {
     );
     zone.write("policy staff edge");
     assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn second_gateway_is_reported_until_it_is_protected_or_intended() {
+    let on_inner = |name: &str, path: &str| {
+        let rule = json!({"matches": prefix(path), "backendRefs": [{"name": "app", "port": 80}]});
+        let spec = json!({"parentRefs": [{"name": "inner"}], "rules": [rule]});
+        format!("{{type: HTTPRoute, name: {name}.ns, spec: {spec}}}")
+    };
+    let mut zone = Zone::new("HTTPRoute");
+    let mut known = ZoneBypasses::default();
+    zone.write("{type: Dataplane, name: gw2, networking: {address: 127.0.0.2, gateway: {type: BUILTIN, tags: {kuma.io/service: inner_ns_gateway, torii.io/gateway: ns/inner}}}}");
+    zone.write("{type: Gateway, name: inner.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 81, protocol: HTTP}]}}");
+    // The first gateway reports its own second hostname.
+    zone.write(
+        "route app a.com /; route admin a.com /admin; route www www.a.com /; policy staff admin",
+    );
+    zone.write(&on_inner("open", "/blog"));
+    assert_eq!(zone.bypasses_between_gateways(&mut known), [""; 0]);
+
+    zone.write(&on_inner("open", "/"));
+    let found = zone.bypasses_between_gateways(&mut known);
+    assert!(
+        found.len() == 1 && found[0].contains("port 81 of Gateway inner.ns"),
+        "{found:?}"
+    );
+    zone.write(&intended(&zone, "policy staff admin", r#"{"port":81}"#));
+    assert_eq!(zone.bypasses_between_gateways(&mut known), [""; 0]);
+    zone.write("policy staff admin");
+    assert_eq!(zone.bypasses_between_gateways(&mut known), found);
+    zone.write(&format!(
+        "{}; policy same second; -route www",
+        on_inner("second", "/admin")
+    ));
+    assert_eq!(zone.bypasses_between_gateways(&mut known), [""; 0]);
 }
 
 #[test]

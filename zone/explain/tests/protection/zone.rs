@@ -10,7 +10,7 @@ use torii_ir::Diagnostic;
 use torii_protection::{Decision, ProtectionIndex, WriteContext, decide};
 use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, ResourceKey, Revision, Stamp};
-use torii_translate::Translator;
+use torii_translate::{Translator, ZoneBypasses};
 
 pub(crate) const APIS: [&str; 3] = ["HTTPRoute", "MeshGatewayRoute", "MeshHTTPRoute"];
 
@@ -137,6 +137,23 @@ impl Zone {
             name: "gw".to_owned(),
         };
         self.index.view(&proxy).unwrap()
+    }
+
+    /// Returns the reasons of the warnings between the gateways of the proxies `gw` and `gw2`.
+    pub(crate) fn bypasses_between_gateways(&self, known: &mut ZoneBypasses) -> Vec<String> {
+        let ways = ["gw", "gw2"].map(|name| {
+            let proxy = ProxyId {
+                mesh: "default".to_owned(),
+                name: name.to_owned(),
+            };
+            Translator::default()
+                .translate(&self.index.view(&proxy).unwrap().group)
+                .ways
+        });
+        let [incremental, fresh] = [known, &mut ZoneBypasses::default()]
+            .map(|bypasses| bypasses.update(ways.iter().map(Arc::as_ref)));
+        assert_eq!(incremental, fresh, "{:#?}", self.history);
+        fresh.into_iter().map(|found| found.reason).collect()
     }
 
     fn explain(&mut self, url: &str) -> Explanation {

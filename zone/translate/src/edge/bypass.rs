@@ -1,9 +1,10 @@
 //! Warns about the ways to a protected backend and path that lack its check: another listener, another
-//! hostname, or a rewrite (decision 058).
+//! hostname, a rewrite, or another gateway (decision 058).
 //!
 //! A change compares the routes of the backends that its hosts have. It compares nothing while all routes of
 //! the gateway have the same checks.
 
+mod gateways;
 pub(crate) mod streams;
 mod ways;
 
@@ -16,6 +17,7 @@ use torii_ir::name::service_of_cluster;
 use torii_ir::{self as ir, Diagnostics};
 
 use crate::diagnostics::CachedDiagnostics;
+pub use gateways::{GatewayWays, ZoneBypasses};
 use ways::Way;
 
 /// The name of a route table, and the domain of one of its hosts.
@@ -24,12 +26,14 @@ type HostKey = (Arc<str>, Arc<str>);
 /// The virtual hosts of one route table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableHosts {
+    /// Set where several gateways are compared.
+    pub(crate) gateway: Option<Arc<ir::ResourceRef>>,
     pub(crate) port: u32,
     /// Those with an exact domain, and the others.
     pub(crate) hosts: [ir::ExactHosts; 2],
 }
 
-/// The warnings of one gateway.
+/// The warnings of one gateway, or those between gateways.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Bypasses {
     tables: BTreeMap<Arc<str>, TableHosts>,
@@ -86,6 +90,11 @@ impl Bypasses {
         self.warnings.report(report);
     }
 
+    /// Returns the tables of the last update.
+    pub(crate) fn tables(&self) -> &BTreeMap<Arc<str>, TableHosts> {
+        &self.tables
+    }
+
     /// Updates `by_backend`, and returns the backends of the changed hosts.
     fn index<'a>(&mut self, changes: &'a [HostChange]) -> BTreeSet<&'a str> {
         let by_backend = self.by_backend.get_or_insert_default();
@@ -134,6 +143,7 @@ impl Bypasses {
                 for backend in self::backends(route) {
                     if let Some(list) = ways.get_mut(backend) {
                         list.push(Way {
+                            gateway: table.gateway.as_deref(),
                             table: name,
                             port: table.port,
                             host,

@@ -336,6 +336,7 @@ impl CachedTable {
     pub(super) fn hosts(&self) -> TableHosts {
         let listener = self.listeners.values().next();
         TableHosts {
+            gateway: None,
             port: listener.map_or(0, |listener| listener.settings.port),
             hosts: [self.nodes.exact.clone(), self.nodes.wildcards.clone()],
         }

@@ -23,6 +23,8 @@ const ALL_PATHS: PathMatch = PathMatch::Prefix(String::new());
 /// One route of one host.
 #[derive(Clone, Copy)]
 pub(super) struct Way<'a> {
+    /// Set where several gateways are compared. Each compares its own routes itself.
+    pub(super) gateway: Option<&'a ir::ResourceRef>,
     pub(super) table: &'a str,
     pub(super) port: u32,
     pub(super) host: &'a ir::VirtualHost,
@@ -133,6 +135,7 @@ struct Protected<'a> {
     first: usize,
     /// The hosts on which they have no rewrite.
     hosts: BTreeSet<(&'a str, &'a str)>,
+    gateways: BTreeSet<&'a ir::ResourceRef>,
 }
 
 /// Returns the warnings about one backend. `ways` are all its routes, in the order of their hosts and then of
@@ -141,8 +144,12 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
     let mut report = Diagnostics::default();
     let has_one_host =
         ways.first().map(|way| way.host_key()) == ways.last().map(|way| way.host_key());
+    let has_one_gateway = ways
+        .iter()
+        .all(|way| way.gateway.is_some() && way.gateway == ways[0].gateway);
     // Within one host, only a rewrite leads around a check.
     if has_one_host && ways.iter().all(|way| way.route().rewrite.is_none())
+        || has_one_gateway
         || ways.iter().all(|way| way.route().checks().is_empty())
     {
         return report;
@@ -171,6 +178,9 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
             let is_decided =
                 way.route().rewrite.is_none() && protected.hosts.contains(&way.host_key());
             if is_decided
+                || way
+                    .gateway
+                    .is_some_and(|gateway| protected.gateways.contains(gateway))
                 || !way.route().lacks(check)
                 || check.is_intended(&host.domain, port)
                 || !may_overlap(matcher, &received[position])
@@ -228,8 +238,10 @@ fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected
                     check,
                     first: position,
                     hosts: BTreeSet::new(),
+                    gateways: BTreeSet::new(),
                 });
             }
+            alike[at].gateways.extend(way.gateway);
             if way.route().rewrite.is_none() {
                 alike[at].hosts.insert(way.host_key());
             }
@@ -249,8 +261,12 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>) -> String {
             "protect those requests too, or add {{hostname: '{domain}', port: {port}}} to intendedBypasses"
         )
     };
+    let gateway = open
+        .gateway
+        .map(|name| format!(" of {name}"))
+        .unwrap_or_default();
     format!(
-        "is bypassed on host {domain}, port {port}: {} of {} reaches the backend and path of {} without it: {fix}",
+        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it: {fix}",
         source.field,
         source.resource,
         protected.route().source.resource
