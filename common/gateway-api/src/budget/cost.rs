@@ -9,7 +9,7 @@ use torii_resource::edge::{self, Exemptions, FieldRole, PolicyFields, PolicySpec
 use torii_resource::gateway_api::budget::GatewayCost;
 use torii_resource::gateway_api::matches::{self, ResolvedMatch};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta, UnknownFields};
-use torii_resource::http_match::{PathMatch, ValueMatch};
+use torii_resource::http_match::{PathMatch, ValueMatch, literal_prefix};
 use torii_resource::{JsonKind as _, Resource, ResourceKey, re2};
 
 use super::ACME_CERTIFICATE;
@@ -31,6 +31,10 @@ const SESSION_ROUTE: GatewayCost = config(6 << 10);
 const LIST_ITEM: GatewayCost = config(576);
 /// The most that a route lists to remove the spellings of one header with `_` (decision 052).
 const HEADER_ALIASES: GatewayCost = config(8 << 10);
+/// One segment of a path in the expression that refuses its other readings (decision 052).
+const GUARDED_SEGMENT: GatewayCost = config(5 << 10);
+/// One character of such a path that has an escaped form too.
+const GUARDED_SYMBOL: GatewayCost = config(512);
 /// One byte of a string.
 pub(super) const TEXT: GatewayCost = config(3);
 /// One byte of a list of keys, which Envoy also indexes.
@@ -86,6 +90,18 @@ fn of_value(value: &Value) -> GatewayCost {
             .fold(config(0), GatewayCost::plus),
         _ => config(0),
     }
+}
+
+/// Returns the cost of refusing the other readings of a path. Other routes decide whether a match needs that.
+fn of_guard(path: &PathMatch) -> GatewayCost {
+    let literal = match path {
+        PathMatch::Exact(text) | PathMatch::Prefix(text) => text.clone(),
+        PathMatch::Regex(pattern) => literal_prefix(pattern),
+    };
+    let symbols = literal.matches(|c: char| !c.is_ascii_alphanumeric() && !"/-._~".contains(c));
+    GUARDED_SEGMENT
+        .times(literal.matches('/').count())
+        .plus(GUARDED_SYMBOL.times(symbols.count()))
 }
 
 /// A CORS origin with a wildcard becomes an expression.
@@ -216,6 +232,9 @@ impl RouteCost {
         let Some(ResolvedMatch { matcher, .. }) = resolved else {
             return self.add_invalid_match(spec);
         };
+        let guard = of_guard(&matcher.path);
+        self.served = self.served.plus(guard);
+        self.closed = self.closed.plus(guard);
         if let PathMatch::Regex(pattern) = &matcher.path {
             self.add_regex(pattern);
         }
