@@ -7,6 +7,7 @@
 mod account;
 mod charges;
 mod cost;
+mod rendered;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,6 +26,7 @@ use charges::ObjectCharges;
 use cost::PolicyCost;
 
 pub(crate) use cost::is_too_large_to_close;
+pub use rendered::rendered_cost;
 
 pub(crate) const ACME_CERTIFICATE: &str = "ACMECertificate";
 const GATEWAY: &str = "Gateway";

@@ -30,7 +30,7 @@ mod rule;
 mod secret;
 
 pub use backend::{FoundService, MeshServiceLookup};
-pub use budget::{OverBudget, names_foreign_parent};
+pub use budget::{OverBudget, names_foreign_parent, rendered_cost};
 pub use failover::{FailoverScope, RemoteZone, ResolvedFailover, ServiceZones};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerChange, ListenerId, ListenerProtocol,

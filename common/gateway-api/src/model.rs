@@ -30,6 +30,8 @@ pub struct ResolvedGateway {
     pub meta: SourceMeta,
     /// The mesh of its proxies.
     pub mesh: Arc<str>,
+    /// The budget of each other namespace.
+    pub budget: torii_resource::gateway_api::budget::GatewayCost,
     /// The listeners that can be served.
     pub listeners: ResolvedListeners,
     /// The certificate to present to backends that a BackendTLSPolicy applies to.

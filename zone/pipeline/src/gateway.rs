@@ -1,6 +1,7 @@
 //! Connects the stages for a builtin gateway: translation of the index's view, rendering of the IR,
 //! and the user's patches. Each stage keeps its cache here.
 
+mod copies;
 mod on_demand;
 mod per_proxy;
 
@@ -74,6 +75,7 @@ type Clusters = OrdMap<Arc<str>, Arc<ir::Cluster>>;
 #[derive(Clone, Debug, Default)]
 pub struct GroupRenderer {
     translator: Translator,
+    copies: copies::CopyCosts,
     renderer: GatewayRenderer,
     last: Option<Arc<SharedResources>>,
     variants: Vec<Variant>,
@@ -119,7 +121,10 @@ impl GroupRenderer {
         {
             return last.clone();
         }
-        let translation = self.translator.translate(view);
+        let mut translation = self.translator.translate(view);
+        if let Some(api) = &view.api {
+            self.copies.enforce(&api.gateway, &mut translation);
+        }
         let limits = &translation.gateway.rate_limits;
         let rate_limits = match &self.last {
             Some(last) if last.translation.gateway.rate_limits == *limits => {

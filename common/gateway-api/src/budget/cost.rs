@@ -21,7 +21,7 @@ use crate::route::{RouteSpec, RuleSpecs};
 pub(super) const HOST: GatewayCost = config(18 << 10);
 /// A cluster, without its endpoints.
 pub(super) const BACKEND: GatewayCost = config(40 << 10);
-const MATCH: GatewayCost = config(2_560);
+pub(super) const MATCH: GatewayCost = config(2_560);
 /// A filter or policy of one match, without its values.
 const FILTER: GatewayCost = config(3 << 10);
 /// A Lua filter of an AuthenticationPolicy, without the VM that all share.
@@ -50,7 +50,7 @@ pub(super) const CERTIFICATE: GatewayCost = GatewayCost {
 /// The largest program that a closed match keeps, in bytes.
 const MAX_CLOSED_REGEX_BYTES: u64 = 256 << 10;
 
-const fn config(config_bytes: u64) -> GatewayCost {
+pub(super) const fn config(config_bytes: u64) -> GatewayCost {
     GatewayCost {
         config_bytes,
         regex_bytes: 0,
@@ -59,7 +59,7 @@ const fn config(config_bytes: u64) -> GatewayCost {
     }
 }
 
-const fn regex(regex_bytes: u64) -> GatewayCost {
+pub(super) const fn regex(regex_bytes: u64) -> GatewayCost {
     GatewayCost {
         regex_bytes,
         ..config(0)

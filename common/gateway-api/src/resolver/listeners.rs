@@ -197,6 +197,7 @@ impl GatewayResolver {
         let after = Arc::new(ResolvedGateway {
             meta: root.meta.clone(),
             mesh: root.parent.mesh.clone(),
+            budget: self.objects.gateways.get(&root.meta.key)?.spec.budget,
             listeners: gateway.output.clone(),
             client_certificate: root.client_certificate.clone(),
             allows_external_name: root.parent.allows_external_name,

@@ -68,7 +68,31 @@ impl RuleName {
     }
 }
 
+impl crate::Rule {
+    /// Returns a rule that answers 500, and has no policies or backends.
+    pub fn failing(reason: String) -> Self {
+        Self {
+            request: crate::HeaderEdits::default(),
+            response: crate::HeaderEdits::default(),
+            policies: crate::HttpPolicies::none(),
+            protection: None,
+            action: crate::Action::Fail(crate::FailedRule {
+                status: 500,
+                reason,
+            }),
+        }
+    }
+}
+
 impl Route {
+    /// Returns the namespace of a route of Gateway API. Kuma's routes of one gateway all have one owner.
+    pub fn namespace(&self) -> Option<&str> {
+        match &self.tie_break {
+            TieBreak::GatewayApi(order) => order.name.split('/').next(),
+            _ => None,
+        }
+    }
+
     /// Returns the checks that its requests must pass.
     pub fn checks(&self) -> &[Arc<AccessCheck>] {
         let protection = self.rule.protection.as_ref();

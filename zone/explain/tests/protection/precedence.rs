@@ -250,7 +250,7 @@ fn match_behind_too_many_rules_fails() {
         zone.write(&format!(r"route {suffix} * ~.*\.{suffix}"));
     }
     zone.expect("a.com/admin/x.a 403, a.com/admin/x.f 500, a.com/x.f 200");
-    zone.expect_problem("Error HTTPRoute admin.ns", "too many rules");
+    zone.expect_problem("Error HTTPRoute admin.ns", "too many or too large rules");
 }
 
 #[test]

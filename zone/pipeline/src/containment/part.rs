@@ -278,16 +278,9 @@ fn catch_all(source: &Source) -> ir::Route {
 }
 
 fn failing_rule() -> Arc<ir::Rule> {
-    Arc::new(ir::Rule {
-        request: ir::HeaderEdits::default(),
-        response: ir::HeaderEdits::default(),
-        policies: HttpPolicies::none(),
-        protection: None,
-        action: Action::Fail(ir::FailedRule {
-            status: 500,
-            reason: "Envoy rejected its configuration".to_owned(),
-        }),
-    })
+    Arc::new(ir::Rule::failing(
+        "Envoy rejected its configuration".to_owned(),
+    ))
 }
 
 fn empty_host(source: &Source) -> ir::VirtualHost {

@@ -9,6 +9,7 @@
 )]
 
 mod addresses;
+mod budgets;
 mod client;
 mod conformance;
 mod ecds;

@@ -56,16 +56,7 @@ pub(super) fn routes(attached: &[AttachedPolicy], domain: &str) -> Vec<Arc<ir::R
             matcher,
             text_prefix: false,
             rewrite: None,
-            rule: Arc::new(ir::Rule {
-                request: ir::HeaderEdits::default(),
-                response: ir::HeaderEdits::default(),
-                policies: ir::HttpPolicies::none(),
-                protection: None,
-                action: ir::Action::Fail(ir::FailedRule {
-                    status: 500,
-                    reason,
-                }),
-            }),
+            rule: Arc::new(ir::Rule::failing(reason)),
         }));
     }
     routes.sort_by(|left, right| left.precedence(right));

@@ -14,7 +14,6 @@ use torii_resource::edge::is_restriction;
 use torii_resource::hostname::specificity;
 
 use super::path_index::PathIndex;
-use super::precedence::namespace;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
 
 /// What a client would avoid if its request went to another route, from the least to the most.
@@ -205,7 +204,7 @@ fn is_below_other_namespace(
         let other = &routes[position];
         matches!(&other.tie_break, TieBreak::GatewayApi(other) if specificity(&other.hostname) < specificity(&order.hostname))
             && matches!(other.rule.action, Action::Forward(_))
-            && namespace(other) != namespace(route)
+            && other.namespace() != route.namespace()
     })
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use torii_ir::edge::AccessCheck;
 use torii_ir::name::service_of_cluster;
-use torii_ir::{self as ir, Action, DiagnosticLocation, Diagnostics, Route, Source, TieBreak};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
     covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, wildcard_advice,
 };
@@ -20,8 +20,10 @@ use torii_status_proto::status::v1::Severity;
 use super::path_index::PathIndex;
 pub(super) use intersection::path_condition;
 
-/// How many rules one match is put before. Each time costs Envoy the memory of a route, which no budget counts.
+/// How many rules one match is put before. Each time costs Envoy the memory of a route.
 const MAX_PARTS: usize = 4;
+/// The longest header and query conditions that a part takes from another rule.
+const MAX_CONDITION_BYTES: usize = 4_096;
 /// The work for one protected match, in the steps of `torii_protection`. It covers about 50 expressions.
 const MAX_STEPS: usize = 50_000;
 
@@ -164,17 +166,18 @@ impl<'a> Search<'a> {
                 return None;
             }
         }
-        if namespace(route) != namespace(rival) {
+        if route.namespace() != rival.namespace() {
             if !route.rule.denies() {
                 self.report_other_namespace(avoided, whole, report);
             }
             return None;
         }
         self.parts += 1;
-        if is_too_complex || self.parts > MAX_PARTS {
+        if is_too_complex || self.parts > MAX_PARTS || condition_bytes(rival) > MAX_CONDITION_BYTES
+        {
             self.parts = MAX_PARTS + 1;
             let reason = format!(
-                "answers 500 on host {}, because too many rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
+                "answers 500 on host {}, because too many or too large rules without {} have precedence over it: give it the hostnames of those rules, or give them the policy",
                 self.host.domain, avoided.resource
             );
             self.report(Severity::Error, &route.source, reason.clone(), report);
@@ -251,33 +254,37 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
     reached.any(is_backend).then_some(&check.source)
 }
 
+fn condition_bytes(route: &Route) -> usize {
+    let headers = route
+        .matcher
+        .headers
+        .iter()
+        .map(|header| (&header.name, &header.value));
+    let query = route
+        .matcher
+        .query
+        .iter()
+        .map(|parameter| (&parameter.name, &parameter.value));
+    let mut bytes = 0;
+    for (name, value) in headers.chain(query) {
+        bytes += name.len();
+        if let ir::ValueMatch::Exact(text) | ir::ValueMatch::Regex(text) = value {
+            bytes += text.len();
+        }
+    }
+    bytes
+}
+
 /// Decides the common case of [`is_narrower`] at no cost.
 fn covers_strictly(outer: &Route, inner: &Route) -> bool {
     let [outer, inner] = [outer, inner].map(|route| &route.matcher.path);
     !matches!(inner, ir::PathMatch::Regex(_)) && outer != inner && covers_path(outer, inner)
 }
 
-/// Returns the namespace of a route of Gateway API. Kuma's routes of one gateway all have one owner.
-pub(super) fn namespace(route: &Route) -> Option<&str> {
-    match &route.tie_break {
-        TieBreak::GatewayApi(order) => order.name.split('/').next(),
-        _ => None,
-    }
-}
-
 fn failing(route: Route, reason: String) -> Route {
     Route {
         rewrite: None,
-        rule: Arc::new(ir::Rule {
-            request: ir::HeaderEdits::default(),
-            response: ir::HeaderEdits::default(),
-            policies: ir::HttpPolicies::none(),
-            protection: None,
-            action: Action::Fail(ir::FailedRule {
-                status: 500,
-                reason,
-            }),
-        }),
+        rule: Arc::new(ir::Rule::failing(reason)),
         ..route
     }
 }
