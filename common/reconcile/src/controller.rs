@@ -98,6 +98,10 @@ impl<K: Reconciler> Controller<K> {
         if plan.is_empty() || !is_leader {
             return self.wait(&view, plan);
         }
+        let turn = match self.reconciler.write_lock() {
+            Some(lock) => Some(lock.lock_owned().await),
+            None => None,
+        };
         // A new leader may not have applied all of its predecessor's entries, so plan again from a
         // linearizable read.
         let view = match self.store.linearizable().await {
@@ -112,7 +116,9 @@ impl<K: Reconciler> Controller<K> {
         if proposal.by.is_empty() {
             proposal.by = format!("reconciler {}", K::NAME);
         }
-        match self.store.propose(proposal).await {
+        let result = self.store.propose(proposal).await;
+        drop(turn);
+        match result {
             Ok(committed) => self.on_committed(committed.revision, plan),
             // A concurrent write won. The next iteration sees it.
             Err(Error::Conflict { .. }) => Next::Now,

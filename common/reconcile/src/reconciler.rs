@@ -20,6 +20,12 @@ pub trait Reconciler: Send {
     /// Called when the plan will not be committed for now, because this node is not the leader or
     /// the write failed. Lets the reconciler release tasks that wait for the commit.
     fn on_postponed(&self) {}
+
+    /// Returns a lock to hold from planning a write until it is committed, if other writers must not come
+    /// between the two.
+    fn write_lock(&self) -> Option<std::sync::Arc<tokio::sync::Mutex<()>>> {
+        None
+    }
 }
 
 /// The result of one reconciliation.

@@ -64,6 +64,11 @@ impl Reconciler for RolloutReconciler {
         change.key.kind.as_str() == Rollout::KIND
     }
 
+    /// A zone's store has no precondition on kinds, so a completion waits for its turn like any write.
+    fn write_lock(&self) -> Option<Arc<tokio::sync::Mutex<()>>> {
+        Some(Arc::clone(&self.api.protection.queue))
+    }
+
     fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
         let mut plan = ReconcilePlan::default();
         let stored: Vec<_> = Rollout::unfinished(view).collect();

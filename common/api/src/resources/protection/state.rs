@@ -23,7 +23,8 @@ pub struct Protection {
     subjects: Mutex<Option<(View, Subjects)>>,
     /// `None` while there are no [`Subjects`], so that other installations need no memory for it.
     indexed: Mutex<Option<(View, ProtectionIndex)>>,
-    queue: tokio::sync::Mutex<()>,
+    /// See [`Self::wait_for_turn`].
+    pub(crate) queue: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The resources that admission has something to check for.
@@ -56,7 +57,7 @@ impl Protection {
             kinds: ProtectionIndex::kinds(),
             subjects: Mutex::default(),
             indexed: Mutex::default(),
-            queue: tokio::sync::Mutex::default(),
+            queue: Arc::default(),
         }
     }
 
