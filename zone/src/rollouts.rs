@@ -14,13 +14,14 @@ use futures::future::{BoxFuture, select_all};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use torii_api::Problem;
+use torii_api::resources::protection::Protection;
 use torii_api::resources::system_change;
 use torii_api::rollouts::wait_for_record;
 use torii_api_types::rollout::{RolloutZoneState, RolloutZoneStatus};
 use torii_index::ProxyId;
 use torii_resource::{ResourceKey, Revision};
 use torii_rollout::{Record as _, Rollout, RunningRollout, ZoneCanaries, ZoneVerdict};
-use torii_store::{Batch, Proposal, Store, View};
+use torii_store::{Batch, Change, Proposal, Store, View};
 
 use crate::api::plan::{self, CandidateEffect};
 use crate::api::proxy_query::ProxyQueryHandler;
@@ -53,6 +54,8 @@ struct Run {
     failover: FailoverWatch,
     /// `None` if the zone receives no change.
     batch: Option<Arc<Batch>>,
+    /// The requests that the batch closes, and the state for which that was last decided.
+    closed: Option<(Vec<Change>, View)>,
     /// When the attempt's effect was computed, if that was for this batch.
     compared_at: Option<Occasion>,
     /// The gateway proxies that the latest comparison knows.
@@ -151,7 +154,15 @@ impl RolloutRunner {
                         Some(()) => break,
                         None => return,
                     },
-                    Ok(()) = progress.changed(), if is_incomplete => break,
+                    Ok(()) = progress.changed(), if is_incomplete || is_running => {
+                        let mut decided = runs.iter().filter_map(|run| run.closed.as_ref());
+                        let view = self.store.view();
+                        if is_incomplete
+                            || decided.any(|(_, old)| Protection::has_routing_changed(old, &view))
+                        {
+                            break;
+                        }
+                    }
                     _ = seconds.tick(), if is_running => self.record_second(&mut runs),
                     () = compared, if is_running => {}
                     Ok(()) = proxies_changed, if is_running => {}
@@ -186,6 +197,7 @@ impl RolloutRunner {
                     attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
                     failover: FailoverWatch::default(),
                     batch: None,
+                    closed: None,
                     compared_at: None,
                     compared_proxies: Vec::new(),
                     compared_revision: (Revision::ZERO, Instant::now()),
@@ -193,7 +205,11 @@ impl RolloutRunner {
                     logged_state: RolloutZoneState::Unknown,
                 };
                 let mut run = found.map_or_else(new, |at| earlier.swap_remove(at));
-                if run.batch.is_none() || run.attempt.rollout.documents != rollout.documents {
+                let closes_others = self.update_closed(&mut run, &rollout, view);
+                if run.batch.is_none()
+                    || closes_others
+                    || run.attempt.rollout.documents != rollout.documents
+                {
                     let batch = plan::preview(
                         view,
                         &self.proxies.planner.protection,
@@ -213,6 +229,20 @@ impl RolloutRunner {
             self.traffic.stop();
         }
         runs
+    }
+
+    /// Returns whether a candidate must close other requests than before. The global control plane does not
+    /// know the zone's own routes, so it cannot end its rollout when they change.
+    fn update_closed(&self, run: &mut Run, rollout: &RunningRollout, view: &View) -> bool {
+        let protection = &self.proxies.planner.protection;
+        let known = run.closed.take();
+        let closed = match &known {
+            Some((closed, old)) if !Protection::has_routing_changed(old, view) => closed.clone(),
+            _ => protection.close(view, &rollout.changes(view)),
+        };
+        let is_different = known.is_some_and(|(before, _)| before != closed);
+        run.closed = Some((closed, view.clone()));
+        is_different
     }
 
     /// Brings the attempts up to date with the proxies, and the engine with the attempts.

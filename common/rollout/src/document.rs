@@ -137,11 +137,7 @@ impl Document {
 
 /// Returns the writes that would turn `view` into the candidate. As with KDS, documents from the global
 /// control plane leave a zone's own resource of the same name alone.
-pub(crate) fn candidate_changes(
-    view: &View,
-    documents: &[Document],
-    from_global: bool,
-) -> Vec<Change> {
+pub fn candidate_changes(view: &View, documents: &[Document], from_global: bool) -> Vec<Change> {
     let applicable = documents.iter().filter(|document| {
         !from_global
             || view

@@ -12,7 +12,7 @@ pub mod gate;
 mod progress;
 mod record;
 
-pub use document::{Content, Document, Staging, preview};
+pub use document::{Content, Document, Staging, candidate_changes, preview};
 pub use progress::CommandRefused;
 pub use record::{
     Author, LastAdmission, Record, ResourceDigests, Rollout, RolloutDocuments, RunningRollout,

@@ -131,9 +131,7 @@ fn plan_plain_write(
     check_plain_write(api, view, principal, &draft.changes[..intents.len()])?;
     let losses = protection::enforce(api, principal, view, &mut draft, Delivery::AtOnce)?;
     let now = Timestamp::now();
-    draft
-        .changes
-        .extend(Admission { api, view, now }.superseded_by(principal, intents, owner));
+    Admission { api, view, now }.end_rollouts(principal, intents, owner, &mut draft.changes);
     Ok((draft, losses))
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use torii_api_types::rollout::Expectation;
+use torii_api_types::rollout::{Expectation, RolloutPhase};
 use torii_auth::{Identity, Principal};
 use torii_resource::{Mode, Outcome, ParsedResource, ResourceKey, Stamp, registry};
 use torii_rollout::{
@@ -254,6 +254,18 @@ impl Admission<'_> {
             .collect()
     }
 
+    /// Adds to the `changes` of a plain write those that end the rollouts which cannot go on after it.
+    pub(crate) fn end_rollouts(
+        self,
+        caller: &Principal,
+        intents: &[WriteIntent],
+        owner: Option<&BatchOwner>,
+        changes: &mut Vec<Change>,
+    ) {
+        changes.extend(self.superseded_by(caller, intents, owner));
+        changes.extend(self.endangered_by(changes));
+    }
+
     /// Returns the changes that end the rollouts of what a plain write names or prunes. Writing the stable
     /// version again does that too.
     pub(crate) fn superseded_by(
@@ -271,6 +283,26 @@ impl Admission<'_> {
             return Vec::new();
         }
         supersede(self.view, keys, "", self.now)
+    }
+
+    /// Returns the changes that end the running rollouts whose canaries would open requests after a plain
+    /// write. The reconciler would notice that only after the canaries have served both.
+    fn endangered_by(self, changes: &[Change]) -> Vec<Change> {
+        let Self { api, view, now } = self;
+        let mut ended = Vec::new();
+        for mut rollout in Rollout::unfinished(view).filter(|rollout| rollout.has_started) {
+            let record = Rollout::key(&rollout.status.name);
+            let documents = stored_documents(view, &rollout).unwrap_or_default();
+            let staged = torii_rollout::candidate_changes(view, &documents, false);
+            if changes.iter().all(|change| change.key != record)
+                && api.protection.opens_with(view, changes, &staged)
+            {
+                let cause = "after a later write, it would remove a restriction from some requests";
+                rollout.roll_back(RolloutPhase::Failed, cause, now);
+                ended.push(rollout.to_change(view));
+            }
+        }
+        ended
     }
 
     pub(super) fn author(self, rollout: &Rollout) -> Result<Principal, Problem> {

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 use torii_api_types::rollout::RolloutPhase;
 use torii_auth::AccessPolicy;
-use torii_protection::ProtectionIndex;
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_rollout::{Record as _, Rollout, RolloutDocuments};
 use torii_store::{Change, Proposal, ResourceChange, View};
@@ -17,6 +16,7 @@ use super::admission::Admission;
 use super::secrets;
 use crate::api::Api;
 use crate::inspect::InsightSource;
+use crate::resources::protection::Protection;
 use crate::resources::system_change;
 use crate::server::problem::Problem;
 
@@ -45,15 +45,10 @@ struct AdmittedAttempt {
 impl AdmittedAttempt {
     /// Returns whether the admission still holds. With a later route or restriction, the canaries could open requests.
     fn holds_for(&self, current: &Self) -> bool {
-        let Some(changed) = current.view.changed_since(&self.view) else {
-            return false;
-        };
         self.name == current.name
             && self.attempt == current.attempt
             && Arc::ptr_eq(&self.roles, &current.roles)
-            && !changed
-                .iter()
-                .any(|key| ProtectionIndex::routing_kinds().any(|kind| kind == key.kind.as_str()))
+            && !Protection::has_routing_changed(&self.view, &current.view)
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::MutexGuard;
 use torii_gateway_api::names_foreign_parent;
-use torii_protection::{ProtectionIndex, RESTRICTION_KINDS, WriteContext, decide, is_restricting};
+use torii_protection::{
+    LossCause, ProtectionIndex, RESTRICTION_KINDS, WriteContext, decide, is_restricting,
+};
 use torii_resource::edge::RetainedMatches;
 use torii_resource::labels::{Labels, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
@@ -79,6 +81,15 @@ impl Protection {
         Some(self.queue.lock().await)
     }
 
+    /// Returns whether a route, gateway or restriction may differ between two views.
+    pub fn has_routing_changed(old: &View, new: &View) -> bool {
+        let is_routing = |key: &&ResourceKey| {
+            ProtectionIndex::routing_kinds().any(|kind| kind == key.kind.as_str())
+        };
+        new.changed_since(old)
+            .is_none_or(|keys| keys.iter().any(is_routing))
+    }
+
     /// Returns what to store with `changes` that cannot be refused, so that they open no request.
     pub fn close(&self, view: &View, changes: &[Change]) -> Vec<Change> {
         let write = self.read(view, changes);
@@ -91,6 +102,31 @@ impl Protection {
         };
         let decision = decide(&self.index(view).resolve(&write.versions), context);
         self.changes(view, decision.retained)
+    }
+
+    /// Returns whether `staged` changes take a restriction from requests after `changes`, which they do not
+    /// take before.
+    pub(crate) fn opens_with(&self, view: &View, changes: &[Change], staged: &[Change]) -> bool {
+        let [write, staged] = [changes, staged].map(|changes| self.read(view, changes));
+        if !write.changes_routing
+            || !staged.changes_routing
+            || !(write.has_restrictions || staged.has_restrictions)
+        {
+            return false;
+        }
+        let losses = |index: &ProtectionIndex| {
+            let context = WriteContext {
+                now: write.now,
+                is_confirmed: &|_, _| false,
+            };
+            let mut found = decide(&index.resolve(&staged.versions), context).losses;
+            found.retain(|loss| loss.cause != LossCause::PolicyChange);
+            found
+        };
+        let mut index = self.index(view);
+        let confirmed = losses(&index);
+        index.update(&write.versions);
+        losses(&index).iter().any(|loss| !confirmed.contains(loss))
     }
 
     /// Returns the part of a write that the index reads.

@@ -432,3 +432,38 @@ async fn rollout_fails_once_a_later_write_lets_its_canaries_open_requests() {
         }
     }
 }
+
+#[tokio::test]
+async fn write_that_would_let_canaries_open_requests_ends_their_rollout_itself() {
+    let kind = "HTTPRoute";
+    let zones = InsightSource(Arc::new(NoZones));
+    let routes = rollouts::routes().with_extension(zones.clone());
+    let fixture = with_teams().await.with_routes(routes);
+    let store = &fixture.api.store;
+    let raised = store.raise_cluster_version(ClusterVersion::V4, None);
+    raised.await.unwrap();
+    let admin = User::admin(&fixture);
+    for document in [
+        GATEWAYS,
+        &route(kind, "admin", "/admin"),
+        &policy(kind, "admin"),
+    ] {
+        admin.applies(document).await;
+    }
+    let moved = route(kind, "admin", "/moved");
+    admin
+        .stores("refuse", "POST", "/torii/rollouts", Some(&moved))
+        .await;
+    let reconciler = RolloutReconciler::new(fixture.api.clone(), zones);
+    let start = reconciler.reconcile(&store.view(), jiff::Timestamp::now());
+    store.propose(start.proposal).await.unwrap();
+
+    for (path, phase) in [
+        ("/blog", RolloutPhase::Progressing),
+        ("/", RolloutPhase::Failed),
+    ] {
+        admin.applies(&route(kind, "www", path)).await;
+        let rollout = Rollout::list(&store.view()).next().unwrap();
+        assert_eq!(rollout.status.phase, phase, "{path}");
+    }
+}
