@@ -26,6 +26,8 @@ pub(super) const MATCH: GatewayCost = config(2_560);
 const FILTER: GatewayCost = config(3 << 10);
 /// A Lua filter of an AuthenticationPolicy, without the VM that all share.
 const SCRIPT: GatewayCost = config(24 << 10);
+/// One encoding of a CompressionPolicy, mostly for the expressions of the default content types.
+const COMPRESSOR: GatewayCost = config(32 << 10);
 /// What a route that keeps a session with one backend adds to its match, mostly for two cookie expressions.
 const SESSION_ROUTE: GatewayCost = config(6 << 10);
 const LIST_ITEM: GatewayCost = config(576);
@@ -427,8 +429,16 @@ impl PolicyCost {
             }
             PolicySpec::Authorization(policy) => {
                 if let Some(service) = &policy.external {
+                    self.per_match = self.per_match.plus(FILTER);
                     self.backends.insert(backend_name(&service.backend_ref));
                 }
+            }
+            PolicySpec::Compression(policy) => {
+                let each = match &policy.content_types[..] {
+                    [] => COMPRESSOR,
+                    types => FILTER.plus(of_value(&json!(types))),
+                };
+                self.per_match = self.per_match.plus(each.times(policy.encodings.len()));
             }
             PolicySpec::Cors(policy) => {
                 self.per_match = self.per_match.plus(of_origins(&policy.allow_origins));
