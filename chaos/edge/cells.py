@@ -24,6 +24,10 @@ from chaos.local.services import Certificate
 # A Gateway has at most 64 listeners, and a cell has up to two.
 CELLS_PER_RUN = 60
 FIRST_PORT, FIRST_BYPASS_PORT = 21000, 22000
+RIVAL_MATCHES = {
+    "HTTPRoute": {"path": {"type": "RegularExpression", "value": r".*\.php"}},
+    "GRPCRoute": {"method": {"type": "RegularExpression", "service": "[a-z.]+", "method": "Get"}},
+}
 CELL_NAME = re.compile(r"cell(\d{3})|(?<![\da-f.])2[12](\d{3})(?![\da-f])")
 # The digest of a name or a spec differs even if nothing else does.
 DIGEST = re.compile(r"[0-9a-f]{8,}")
@@ -82,6 +86,8 @@ class Cell:
     has_other_rules: bool = False
     # Whether another listener leads to the same backend.
     has_bypass: bool = False
+    # Whether another route has precedence for some requests of the first rule.
+    has_rival: bool = False
     # Whether it has a gateway of its own, all of whose configuration counts.
     is_alone: bool = False
     # Tells cells apart that are otherwise equal.
@@ -169,7 +175,7 @@ def documents(numbered, gateway="edge"):
             listeners.append(own)
         for each in cell.policies:
             text = each.spec.replace('"$bypassPort"', str(FIRST_BYPASS_PORT + number))
-            spec = json.loads(string.Template(text).substitute(route=f"{name}-main", routeKind=layout.route_kind))
+            spec = json.loads(string.Template(text).substitute(route=f"{name}-rival" if cell.has_rival else f"{name}-main", routeKind=layout.route_kind))
             targets = [] if each.place == "filter" else [layout.target(each.place, name, gateway)]
             document = policy(each.kind, f"{gateway if each.place == 'gateway' else name}-{each.name}", *targets, **spec)
             if each.kind == "BackendTLSPolicy":
@@ -181,6 +187,10 @@ def documents(numbered, gateway="edge"):
         others.append(route(layout, f"{name}-main", parent, backend, ["/admin", "/reports"] if has_other_rules else ["/"], filters))
         if has_other_rules:
             others.append(route(layout, f"{name}-other", parent, backend, ["/"]))
+        if cell.has_rival:
+            rival = route(layout, f"{name}-rival", parent, backend, ["/", "/unrelated"])
+            rival["spec"]["rules"][0]["matches"] = [RIVAL_MATCHES[layout.route_kind]]
+            others.append(rival)
         if cell.has_bypass:
             plain = dataclasses.replace(layout, has_listener_set=False)
             listeners.append(listener(plain, f"{name}-bypass", FIRST_BYPASS_PORT + number))

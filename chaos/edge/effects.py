@@ -7,7 +7,7 @@ import json
 import random
 
 from chaos.edge import fields
-from chaos.edge.cells import Cell, Layout, Policy, render
+from chaos.edge.cells import RIVAL_MATCHES, Cell, Layout, Policy, render
 
 IN_SET, GRPC = Layout(has_listener_set=True), Layout(route_kind="GRPCRoute")
 STREAMS = [Layout(protocol, f"{protocol}Route") for protocol in ("TLS", "TCP", "UDP")]
@@ -70,6 +70,9 @@ def try_fields(cases):
             # Another route would fail over to the same zone.
             has_failover = case.group.shows == "failover"
             options = {"has_other_rules": not has_failover, "has_bypass": case.group.shows == "status", "is_alone": place == "gateway" or has_failover}
+            # The policy of a route can exempt only a route that would take its requests.
+            is_exempting = case.path.startswith("exemptRoutes") and place in ("route", "rule", "filter")
+            options["has_rival"] = is_exempting and layout.route_kind in RIVAL_MATCHES
             trials.append((case, layout.describe(place), both_cells(adapted, place, layout, **options)))
     results = render(cell for *_, pair in trials for cell in pair)
     outcomes = []

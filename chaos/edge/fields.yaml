@@ -9,7 +9,8 @@
 #   text        what a running zone's configuration has with the field, and not without it
 #   also_in     a list that can hold the same spec, and whose fields the group also covers
 #
-# $route and $routeKind stand for the route of the site, and $bypassPort for its open listener.
+# $route and $routeKind stand for the route of the site, or in a policy of that route for one that outranks it,
+# and $bypassPort for its open listener.
 shared:
   - &provider {issuer: "https://id.example.com"}
   - &jwt {providers: [*provider]}
@@ -194,7 +195,6 @@ kinds:
     - set:
         accessLog.path: /var/log/access.log
         escapedSlashes: Reject
-        headers.forwarded: Set
         headers.maxSize: 32Ki
         headers.underscores: Drop
         http3.advertisedPort: 8443
@@ -210,6 +210,9 @@ kinds:
       alone:
         tls.maxVersion: "1.2"
         tls.certificateLoading: OnDemand
+    # The default depends on clientAddress.
+    - base: {headers: {forwarded: Remove}}
+      set: {headers.forwarded: Set}
     # The default depends on the kind of the gateway.
     - base: {mergeSlashes: false}
       set: {mergeSlashes: true}
