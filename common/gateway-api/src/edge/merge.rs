@@ -152,6 +152,20 @@ impl<'a> MergedPolicies<'a> {
         Some(&entry.policy)
     }
 
+    /// Marks in `origins` the fields that a direct response leaves without effect.
+    pub fn override_forwarding(&self, origins: &mut Vec<FieldOrigin>) {
+        for (entry, field) in self.winners.values() {
+            if let Some(path) = field.path_for_backends() {
+                let source = entry.policy.source.resource.field(format!("spec.{path}"));
+                origins.retain(|origin| origin.source != source);
+                origins.push(FieldOrigin {
+                    source,
+                    is_overridden: true,
+                });
+            }
+        }
+    }
+
     /// Returns the fields of the `wanted` kinds with their policies. It leaves out a kind whose settings
     /// are all those of one policy.
     pub fn origins(&self, wanted: impl Fn(&str) -> bool) -> Vec<FieldOrigin> {

@@ -174,6 +174,24 @@ pub struct SetField {
 }
 
 impl SetField {
+    /// Returns the path of what only concerns backends, if anything. A rule that answers itself has no use for it.
+    pub fn path_for_backends(&self) -> Option<&'static str> {
+        const PATHS: [&str; 4] = [
+            "retry",
+            "timeouts.request",
+            "timeouts.streamIdle",
+            "upgrades",
+        ];
+        let mut session = SESSION_PERSISTENCE.iter();
+        if PATHS.contains(&self.path) || session.any(|(path, ..)| *path == self.path) {
+            return Some(self.path);
+        }
+        let mut values = self.values.iter();
+        values
+            .any(|(path, value)| *path == "health" && !value["minHealthyPercent"].is_null())
+            .then_some("health.minHealthyPercent")
+    }
+
     fn has_only_proxy_protocol(&self) -> bool {
         self.values.iter().all(|(_, value)| {
             value["proxyProtocol"] == true

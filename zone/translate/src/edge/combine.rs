@@ -125,6 +125,9 @@ impl Combination {
                     cause,
                 }));
         }
+        if result.response.is_some() {
+            merged.override_forwarding(&mut policies.origins);
+        }
         if let Some(response) = &result.response
             && let Some(rewrite) = merged.winner("HTTPRouteFilter", "pathRewrite")
         {
