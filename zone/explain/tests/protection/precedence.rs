@@ -275,3 +275,14 @@ fn wildcard_in_protected_prefix_is_reported() {
         zone.expect_problem("Warning", "write /admin, which covers");
     }
 }
+
+#[test]
+fn advanced_match_does_not_pass_another_protected_one() {
+    // `php` must come before `app`, and so before `admin`, whose check `app` has.
+    let mut zone = Zone::new("HTTPRoute");
+    let both = customers("app").replace("}],", "}, {kind: HTTPRoute, name: admin}],");
+    zone.write(&format!(
+        r"route app a.com /; route admin * ~/admin(/.*)?; route php * ~.*\.php; policy staff php; {both}"
+    ));
+    zone.expect("a.com/admin/x.php 500, a.com/x.php 403, a.com/admin/x 200");
+}

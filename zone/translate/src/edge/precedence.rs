@@ -32,6 +32,7 @@ const MAX_STEPS: usize = 50_000;
 pub(crate) struct ProtectedRoutes {
     /// By the position of a route: what comes directly before it, in order.
     parts: BTreeMap<usize, Vec<Part>>,
+    count: usize,
     pub(crate) report: Diagnostics,
 }
 
@@ -40,6 +41,8 @@ struct Part {
     route: Arc<Route>,
     /// The position of the whole match.
     of: usize,
+    /// How many parts were made before it.
+    number: usize,
 }
 
 /// Decides for a host. `common` are the checks of its listener, and `table` is the name of its route table.
@@ -49,12 +52,10 @@ pub(crate) fn protect(
     table: &str,
 ) -> ProtectedRoutes {
     let mut result = ProtectedRoutes::default();
-    let mut index = None;
+    let mut searches = Vec::new();
     for (position, route) in host.routes.iter().enumerate() {
         let is_common = |check| common.iter().any(|other| Arc::ptr_eq(other, check));
         if route.rule.denies() || !route.checks().iter().all(is_common) {
-            let paths = host.routes.iter().map(|route| &route.matcher.path);
-            let index = index.get_or_insert_with(|| PathIndex::new(paths));
             let search = Search {
                 host,
                 table,
@@ -62,6 +63,7 @@ pub(crate) fn protect(
                 route,
                 steps: 0,
                 parts: 0,
+                compared_parts: None,
             };
             if let ir::PathMatch::Prefix(prefix) = &route.matcher.path
                 && prefix.contains('*')
@@ -72,10 +74,23 @@ pub(crate) fn protect(
                 );
                 search.report(Severity::Warning, &route.source, reason, &mut result.report);
             }
-            search.run(index, &mut result);
+            searches.push(search);
         }
     }
-    result
+    if searches.is_empty() {
+        return result;
+    }
+    let index = PathIndex::new(host.routes.iter().map(|route| &route.matcher.path));
+    // A part can pass a protected match that has already been compared, and lack its check.
+    loop {
+        let count = result.count;
+        for search in &mut searches {
+            search.run(&index, &mut result);
+        }
+        if result.count == count {
+            return result;
+        }
+    }
 }
 
 impl ProtectedRoutes {
@@ -108,10 +123,17 @@ struct Search<'a> {
     route: &'a Route,
     steps: usize,
     parts: usize,
+    /// How many parts the host had at the start of the last run.
+    compared_parts: Option<usize>,
 }
 
 impl<'a> Search<'a> {
-    fn run(mut self, index: &PathIndex, result: &mut ProtectedRoutes) {
+    /// Compares the match with the routes and parts before it that earlier runs have not seen.
+    fn run(&mut self, index: &PathIndex, result: &mut ProtectedRoutes) {
+        let compared = self.compared_parts.replace(result.count);
+        if compared == Some(result.count) {
+            return;
+        }
         let routes = &self.host.routes;
         let matcher = &self.route.matcher;
         let above = index.above(&matcher.path).into_iter().flatten();
@@ -121,22 +143,31 @@ impl<'a> Search<'a> {
         for position in earlier {
             // A part of another protected match can lack a check too.
             let parts = result.parts.get(&position).into_iter().flatten();
-            let mut rivals: Vec<_> = parts.map(|part| (part.route.clone(), part.of)).collect();
-            rivals.push((routes[position].clone(), position));
+            let mut rivals = Vec::new();
+            for part in parts {
+                let is_new = compared.is_none_or(|count| part.number >= count);
+                rivals.push((part.route.clone(), part.of, is_new));
+            }
+            rivals.push((routes[position].clone(), position, compared.is_none()));
             let mut inserted = 0;
-            for (offset, (rival, whole)) in rivals.into_iter().enumerate() {
-                if let Some(route) = self.part_before(&rival, &routes[whole], &mut result.report) {
+            for (offset, (rival, whole, is_new)) in rivals.into_iter().enumerate() {
+                if is_new
+                    && let Some(route) =
+                        self.part_before(&rival, &routes[whole], &mut result.report)
+                {
                     let part = Part {
                         route: Arc::new(route),
                         of: self.position,
+                        number: result.count,
                     };
+                    result.count += 1;
                     let list = result.parts.entry(position).or_default();
                     list.insert(offset + inserted, part);
                     inserted += 1;
                 }
                 let takes_all = covers_path(&rival.matcher.path, &matcher.path)
                     && implies_conditions([matcher; 2], &rival.matcher);
-                if takes_all || self.parts > MAX_PARTS {
+                if takes_all || inserted > 0 && self.parts > MAX_PARTS {
                     return;
                 }
             }
