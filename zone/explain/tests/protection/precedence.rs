@@ -286,3 +286,34 @@ fn advanced_match_does_not_pass_another_protected_one() {
     ));
     zone.expect("a.com/admin/x.php 500, a.com/x.php 403, a.com/admin/x 200");
 }
+
+#[test]
+fn other_readings_of_a_protected_expression_are_refused() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(r"route app * /; route php a.com ~.*\.php; route admin * ~/admin/[a-z.]+$; policy staff admin");
+    zone.expect("a.com/admin/x 403, a.com/ADMIN/x 400, a.com/admin/x/ 400, a.com/admin/x/y 200");
+    zone.expect("a.com/admin/x.php 403, a.com/ADMIN/x.php 400, a.com/X.php 200");
+}
+
+#[test]
+fn other_namespace_neither_lifts_a_guard_nor_suffers_from_it() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: Gateway, name: edge.ns, spec: {gatewayClassName: torii, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}");
+    zone.write("{type: BackendService, name: site.guest, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");
+    let guest = |kind: &str, path: &str| {
+        let matches = json!([{"path": {"type": kind, "value": path}}]);
+        let rule = json!({"matches": matches, "backendRefs": [{"name": "site", "port": 80}]});
+        route("site.guest", &["a.com"], rule)
+    };
+    zone.write("route app * /; route admin * /admin; policy staff admin");
+    zone.write(&guest("RegularExpression", "/[a-zA-Z]+/guest"));
+    zone.expect("a.com/admin 403, a.com/Admin 400, a.com/Admin/x 400, a.com/Admin/guest 200");
+
+    let service =
+        json!({"protocol": "HTTP", "backendRef": {"name": "app", "port": 80}, "http": {}});
+    let filters = json!([{"type": "ExternalAuth", "externalAuth": service}]);
+    zone.write("-policy staff; -route admin");
+    zone.write(&route("app", &[], json!({"filters": filters})));
+    zone.write(&guest("PathPrefix", "/guest"));
+    zone.expect("a.com/guest/a%2Fb 200, a.com/a%2Fb 400");
+}

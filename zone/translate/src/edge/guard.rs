@@ -14,6 +14,7 @@ use torii_resource::edge::is_restriction;
 use torii_resource::hostname::specificity;
 
 use super::path_index::PathIndex;
+use super::precedence::path_condition;
 use readings::{MAX_SEGMENTS, ProtectedPaths};
 
 /// What a client would avoid if its request went to another route, from the least to the most.
@@ -32,8 +33,17 @@ enum Gain {
 #[derive(Default)]
 pub(crate) struct HostGuards {
     pub(crate) guards: Guards,
-    /// The regular expressions whose paths are refused in another letter case, by their matches.
-    expressions: BTreeMap<ir::RouteId, PathMatch>,
+    /// What routes refuse in place of guards, by the protected match.
+    refusals: BTreeMap<ir::RouteId, Vec<Refusal>>,
+}
+
+/// Other readings of a match, which a route next to it refuses. Unlike a guard, that leaves the routes with
+/// precedence their requests, and needs no list of exceptions, which RE2 could not subtract from an expression.
+struct Refusal {
+    path: PathMatch,
+    readings: String,
+    /// Whether the match itself would take those readings.
+    comes_first: bool,
 }
 
 /// Returns the guards of a host that has all its routes.
@@ -69,21 +79,33 @@ pub(crate) fn for_host(
 }
 
 impl HostGuards {
-    /// Returns `routes` with a refusal after each protected regular expression, or `None` if there is none.
+    /// Returns `routes` with the refusals next to their matches, or `None` if there are none.
     pub(crate) fn add_refusals(&self, routes: &[Arc<ir::Route>]) -> Option<Vec<Arc<ir::Route>>> {
-        if self.expressions.is_empty() {
+        if self.refusals.is_empty() {
             return None;
         }
         let mut all = Vec::new();
         for route in routes {
+            let position = all.len();
             all.push(route.clone());
-            if self.expressions.get(&route.id) == Some(&route.matcher.path)
-                && let PathMatch::Regex(pattern) = &route.matcher.path
-            {
-                all.push(other_case(route, pattern));
+            for refusal in self.refusals.get(&route.id).into_iter().flatten() {
+                match refusal.beside(route) {
+                    Some(added) if refusal.comes_first => all.insert(position, added),
+                    added => all.extend(added),
+                }
             }
         }
         Some(all)
+    }
+
+    fn refuse(&mut self, route: &ir::Route, readings: String, comes_first: bool) {
+        let refusal = Refusal {
+            path: route.matcher.path.clone(),
+            readings,
+            comes_first,
+        };
+        let of_match = self.refusals.entry(route.id.clone()).or_default();
+        of_match.push(refusal);
     }
 
     /// Refuses the paths with which a client would gain `least` or more.
@@ -99,20 +121,28 @@ impl HostGuards {
             if gain < least {
                 continue;
             }
-            let is_strict =
-                gain >= Gain::Refusal && !is_below_other_namespace(route, routes, &index);
-            paths.add(path, is_strict);
-            if is_strict && is_whole_path_read {
+            let is_strict = gain >= Gain::Refusal;
+            let is_whole_host = is_strict && !is_below_other_namespace(route, routes, &index);
+            paths.add(path, is_whole_host);
+            if is_whole_host && is_whole_path_read {
                 paths.add_subtree(path);
             }
-            if is_strict && matches!(path, PathMatch::Regex(_)) {
-                self.expressions.insert(route.id.clone(), path.clone());
+            if is_strict
+                && (!is_whole_host || matches!(path, PathMatch::Regex(_)))
+                && let Some(pattern) = readings::in_any_case(path)
+            {
+                self.refuse(route, pattern, false);
             }
         }
         // An authorization service has rules for paths that the gateway does not know.
         if host.policies.external_authorization.is_empty() {
             for route in routes {
-                if !route.rule.policies.external_authorization.is_empty() {
+                if route.rule.policies.external_authorization.is_empty() {
+                    continue;
+                }
+                if is_below_other_namespace(route, routes, &index) {
+                    self.refuse(route, readings::subtree(&route.matcher.path), true);
+                } else {
                     paths.add_subtree(&route.matcher.path);
                 }
             }
@@ -189,7 +219,7 @@ fn greatest_gain(route: &ir::Route, routes: &[Arc<ir::Route>], index: &PathIndex
 }
 
 /// Returns whether a route of another namespace outranks `route` by its hostname, near the same path. A team
-/// that cannot take those requests must not get them refused by protecting their path in another letter case.
+/// that cannot take those requests must not get them refused by protecting another reading of their path.
 fn is_below_other_namespace(
     route: &ir::Route,
     routes: &[Arc<ir::Route>],
@@ -284,23 +314,31 @@ fn reads_whole_path(route: &ir::Route) -> bool {
         || common_segments(&route.matcher.path).matches('/').count() > MAX_SEGMENTS + 1
 }
 
-/// Returns the route that refuses what `pattern` matches only in another letter case. It must follow `route`,
-/// because RE2 cannot subtract one expression from another.
-fn other_case(route: &ir::Route, pattern: &str) -> Arc<ir::Route> {
-    let mut refusal = route.clone();
-    refusal.matcher.path = PathMatch::Regex(format!("(?i){pattern}"));
-    refusal.rewrite = None;
-    refusal.rule = Arc::new(ir::Rule {
-        request: ir::HeaderEdits::default(),
-        response: ir::HeaderEdits::default(),
-        policies: ir::HttpPolicies::none(),
-        protection: None,
-        action: Action::Respond(Arc::new(DirectResponse {
-            source: route.source.clone(),
-            status: PathGuard::STATUS,
-            content_type: "text/plain".to_owned(),
-            body: format!("{}\n", PathGuard::REASON).into(),
-        })),
-    });
-    Arc::new(refusal)
+impl Refusal {
+    /// Returns the route for `route`, which is the match or a [part](super::precedence) of it.
+    fn beside(&self, route: &ir::Route) -> Option<Arc<ir::Route>> {
+        let mut refusal = route.clone();
+        let readings = PathMatch::Regex(self.readings.clone());
+        if route.matcher.path == self.path {
+            refusal.matcher.path = readings;
+        } else {
+            let written = path_condition(&self.path)?;
+            let mut headers = refusal.matcher.headers.iter_mut();
+            *headers.find(|header| **header == written)? = path_condition(&readings)?;
+        }
+        refusal.rewrite = None;
+        refusal.rule = Arc::new(ir::Rule {
+            request: ir::HeaderEdits::default(),
+            response: ir::HeaderEdits::default(),
+            policies: ir::HttpPolicies::none(),
+            protection: None,
+            action: Action::Respond(Arc::new(DirectResponse {
+                source: route.source.clone(),
+                status: PathGuard::STATUS,
+                content_type: "text/plain".to_owned(),
+                body: format!("{}\n", PathGuard::REASON).into(),
+            })),
+        });
+        Some(Arc::new(refusal))
+    }
 }

@@ -18,7 +18,7 @@ use torii_protection::overlap::{
 use torii_status_proto::status::v1::Severity;
 
 use super::path_index::PathIndex;
-pub(super) use intersection::path_condition;
+pub(super) use intersection::{path_condition, without_end_anchors};
 
 /// How many rules one match is put before. Each time costs Envoy the memory of a route.
 const MAX_PARTS: usize = 4;

@@ -7,6 +7,8 @@ use torii_ir::PathMatch;
 use torii_ir::edge::PathGuard;
 use torii_protection::overlap::common_segments;
 
+use crate::edge::precedence::without_end_anchors;
+
 /// Deeper segments of a protected path are not compared. Each adds about 35 instructions to an expression.
 pub(super) const MAX_SEGMENTS: usize = 16;
 /// An expression is divided at this size, far below what RE2 can compile.
@@ -94,6 +96,30 @@ impl ProtectedPaths {
         }
         guards
     }
+}
+
+/// Returns an expression for the paths of one match in any letter case, also with a slash after them. It includes
+/// the paths as they are written. Returns `None` if the match has all paths.
+pub(super) fn in_any_case(path: &PathMatch) -> Option<String> {
+    let (text, end) = match path {
+        PathMatch::Regex(pattern) => {
+            return Some(match without_end_anchors(pattern) {
+                Some(open) => format!("(?i)(?:{open})/?"),
+                None => format!("(?i){pattern}"),
+            });
+        }
+        PathMatch::Exact(text) => (text, format!("{PARAMETERS}(?:{SEPARATOR})?")),
+        PathMatch::Prefix(text) => (text, ANYTHING_BELOW.to_owned()),
+    };
+    let start = literal_segments(path);
+    let rest = escape(text.strip_prefix(&start)?);
+    let start = readings(&start);
+    (!start.is_empty()).then(|| format!("(?i){start}{rest}{end}"))
+}
+
+/// Returns an expression for the paths of one match that [`ProtectedPaths::add_subtree`] refuses.
+pub(super) fn subtree(path: &PathMatch) -> String {
+    format!("{}{AMBIGUOUS_SEGMENTS}", escape(&literal_segments(path)))
 }
 
 /// Returns up to [`MAX_SEGMENTS`] of the segments with which all paths of a match start.

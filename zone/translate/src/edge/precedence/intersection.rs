@@ -77,8 +77,8 @@ fn header_pattern(path: &PathMatch) -> Option<String> {
     })
 }
 
-/// Returns `None` for syntax that only RE2 has.
-fn without_end_anchors(pattern: &str) -> Option<String> {
+/// Returns an expression that more text can follow, or `None` for syntax that only RE2 has.
+pub(crate) fn without_end_anchors(pattern: &str) -> Option<String> {
     let mut anchors = Vec::new();
     find_end_anchors(&Parser::new().parse(pattern).ok()?, &mut anchors);
     let mut result = pattern.to_owned();
