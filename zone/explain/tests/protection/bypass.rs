@@ -103,7 +103,13 @@ fn rewrite_to_protected_path_is_reported() {
     };
     let mut zone = Zone::new("HTTPRoute");
     zone.write("route admin a.com /admin; policy staff admin");
-    for (replacement, count) in [("/", 1), ("/admin/users", 1), ("/shop", 0)] {
+    for (replacement, count) in [
+        ("/", 1),
+        ("/admin/users", 1),
+        ("/Admin", 1),
+        ("/%61dmin", 1),
+        ("/shop", 0),
+    ] {
         zone.write(&rewriting("/old", replacement));
         assert_eq!(zone.problems().len(), count, "{replacement}");
     }
@@ -146,4 +152,49 @@ fn rewrite_is_reported_only_if_a_protected_expression_misses_its_requests() {
             zone.problems()
         );
     }
+}
+
+#[test]
+fn redirect_leaves_other_spellings_to_the_open_route() {
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"hostname": "a.com"}});
+    let rule = json!({"matches": prefix("/admin"), "filters": [redirect], "backendRefs": []});
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin; route app b.com /");
+    zone.write(&route("moved", &["b.com"], rule));
+    zone.expect("b.com/admin 302, b.com/Admin 200");
+    zone.expect_problem(POLICY, "in another letter case or spelling");
+}
+
+#[test]
+fn substitution_is_reported_only_if_it_can_give_a_protected_path() {
+    let reference = json!({"group": "torii.io", "kind": "HTTPRouteFilter", "name": "images"});
+    let filters = json!([{"type": "ExtensionRef", "extensionRef": reference}]);
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin");
+    let rule = json!({"matches": prefix("/img"), "filters": filters});
+    zone.write(&route("images", &["a.com"], rule));
+    for (pattern, substitution, count) in [
+        ("^/img/(.*)$", r"/static/\1", 0),
+        ("^/img/(.*)$", r"/\1", 1),
+        ("^/img/(.*)$", r"/ad\1", 1),
+        ("^/img/a(.*)$", r"/static/\1", 1),
+        ("img", "admin", 1),
+    ] {
+        let spec = json!({"pathRewrite": {"pattern": pattern, "substitution": substitution}});
+        zone.write(
+            &json!({"type": "HTTPRouteFilter", "name": "images.ns", "spec": spec}).to_string(),
+        );
+        assert_eq!(zone.problems().len(), count, "{pattern} {substitution}");
+    }
+}
+
+#[test]
+fn copies_of_one_match_do_not_use_up_the_list_of_ways() {
+    let customers = "{type: AuthorizationPolicy, name: customers.ns, spec: {targetRefs: [{kind: HTTPRoute, name: second}], sourceIPs: {allow: [203.0.113.0/24]}}}";
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin z.com /admin; policy staff admin; route app c.com /admin");
+    zone.write(&format!(
+        r"route second b.com /admin; route php b.com ~.*\.php; {customers}"
+    ));
+    zone.expect_problem(POLICY, "is bypassed on host c.com");
 }

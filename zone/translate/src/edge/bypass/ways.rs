@@ -1,13 +1,17 @@
 //! Compares the routes to one backend by the paths that the backend receives.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use regex_syntax::escape;
+use regex_syntax::hir::Look;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, HttpMatch, PathMatch, PathRewrite, Route,
 };
 use torii_protection::overlap::{
-    covers_path, has_path, has_rewritten_path, implies_conditions, is_narrower, may_overlap,
+    covers_path, has_path, has_rewritten_path, implies_conditions, is_narrower, is_within,
+    may_overlap, may_share_path,
 };
 
 use super::backends;
@@ -42,10 +46,17 @@ impl<'a> Way<'a> {
 
     /// Returns the conditions that the requests meet when the backend receives them.
     fn received(self) -> HttpMatch {
-        let matcher = &self.route().matcher;
+        let route = self.route();
+        let path = match &route.rewrite {
+            Some(PathRewrite::Regex {
+                pattern,
+                substitution,
+            }) => after_substitution(&route.matcher.path, pattern, substitution),
+            _ => self.rewritten(&route.matcher.path),
+        };
         HttpMatch {
-            path: self.rewritten(&matcher.path).unwrap_or(ALL_PATHS),
-            ..matcher.clone()
+            path: path.map_or(ALL_PATHS, in_lowercase),
+            ..route.matcher.clone()
         }
     }
 
@@ -60,6 +71,11 @@ impl<'a> Way<'a> {
         };
         match (&route.rewrite, matched) {
             (None, _) => Some(path.clone()),
+            (Some(PathRewrite::Prefix(text) | PathRewrite::Full(text)), _)
+                if is_ambiguous(text) =>
+            {
+                None
+            }
             (Some(PathRewrite::Prefix(replacement)), PathMatch::Prefix(prefix)) => {
                 let replace =
                     |path: &str| Some(format!("{replacement}{}", path.strip_prefix(prefix)?));
@@ -81,7 +97,7 @@ impl<'a> Way<'a> {
     }
 
     /// Returns `false` if earlier expressions take all requests that the route would rewrite to such paths.
-    /// [`Self::taken`] cannot tell what a rewrite makes of an expression.
+    /// [`Self::taken_by`] cannot tell what a rewrite makes of an expression.
     fn avoids_expressions(
         self,
         both: [&HttpMatch; 2],
@@ -109,33 +125,136 @@ impl<'a> Way<'a> {
             }
         }
         let paths = both.map(|matcher| &matcher.path);
+        let lowercase = replacement.to_ascii_lowercase();
         expressions.is_empty()
-            || has_rewritten_path(paths, taken, (prefix, replacement), &expressions, steps)
+            || is_ambiguous(replacement)
+            || has_rewritten_path(paths, taken, (prefix, &lowercase), &expressions, steps)
     }
 
-    /// Returns the paths of the backend that the route never sends, because earlier routes take them. Only those
-    /// count that `selects` accepts, and whose conditions follow from `both`.
-    fn taken(
-        self,
-        both: [&HttpMatch; 2],
-        mut selects: impl FnMut(&Route) -> bool,
-    ) -> Vec<PathMatch> {
-        let earlier = self.host.routes[..self.position].iter();
-        earlier
-            .filter(|other| selects(other) && implies_conditions(both, &other.matcher))
-            .filter_map(|other| self.rewritten(&other.matcher.path))
-            .collect()
+    /// Returns the paths of the backend that the route never sends, because the route `earlier` takes them.
+    /// Returns `None` unless its conditions follow from `both`.
+    fn taken_by(self, earlier: &Route, both: [&HttpMatch; 2]) -> Option<PathMatch> {
+        if !implies_conditions(both, &earlier.matcher) {
+            return None;
+        }
+        self.rewritten(&earlier.matcher.path).map(in_lowercase)
     }
+
+    fn earlier(self) -> &'a [Arc<Route>] {
+        &self.host.routes[..self.position]
+    }
+
+    /// Returns whether one earlier route takes all its requests.
+    fn is_shadowed(self, steps: &mut usize) -> bool {
+        let matcher = &self.route().matcher;
+        *steps += self.position;
+        self.earlier().iter().any(|other| {
+            may_overlap(matcher, &other.matcher)
+                && implies_conditions([matcher; 2], &other.matcher)
+                && is_within(&matcher.path, &other.matcher.path, steps)
+        })
+    }
+
+    /// Returns whether it is a copy of a later match whose own path has become a condition.
+    fn is_part(self) -> bool {
+        let route = self.route();
+        let mut headers = route.matcher.headers.iter();
+        let mut later = self.host.routes[self.position + 1..].iter();
+        headers.any(|header| header.name == ":path")
+            && later.any(|other| other.id == route.id && !other.checks().is_empty())
+    }
+
+    /// Returns whether other spellings of the paths of `earlier` cannot use this way around `check`, or need not.
+    /// A redirect or another backend leaves them to it.
+    fn is_shielded_by(self, earlier: &Route, check: &AccessCheck, steps: &mut usize) -> bool {
+        let route = self.route();
+        let path = &earlier.matcher.path;
+        let is_guarded =
+            earlier.rule.denies() || earlier.checks().iter().any(|other| route.lacks(other));
+        is_guarded
+            || matches!(path, PathMatch::Regex(pattern) if pattern.starts_with("(?i)"))
+            || !earlier.lacks(check)
+            || shares_backend(earlier, route)
+            || is_within(&route.matcher.path, path, steps)
+    }
+}
+
+/// Backends may ignore the letter case, so all paths are compared in one.
+fn in_lowercase(path: PathMatch) -> PathMatch {
+    match path {
+        PathMatch::Exact(text) => PathMatch::Exact(text.to_ascii_lowercase()),
+        PathMatch::Prefix(text) => PathMatch::Prefix(text.to_ascii_lowercase()),
+        PathMatch::Regex(pattern) if pattern.bytes().any(|byte| byte.is_ascii_uppercase()) => {
+            PathMatch::Regex(format!("(?i){pattern}"))
+        }
+        PathMatch::Regex(_) => path,
+    }
+}
+
+/// Returns whether a backend could read the result of a rewrite as another path. Envoy does not normalize it.
+fn is_ambiguous(text: &str) -> bool {
+    let mut segments = text.split('/');
+    text.contains(['%', ';', '\\'])
+        || text.contains("//")
+        || segments.any(|segment| matches!(segment, "." | ".."))
+}
+
+/// Returns at least the paths that a backend gets for a match whose start is replaced, or `None` if any is possible.
+fn after_substitution(path: &PathMatch, pattern: &str, substitution: &str) -> Option<PathMatch> {
+    let syntax = regex_syntax::parse(pattern).ok()?;
+    let start = substitution.split('\\').next()?;
+    if !syntax.properties().look_set_prefix().contains(Look::Start) || is_ambiguous(start) {
+        return None;
+    }
+    // A group that starts within a segment could give the result a `..`.
+    let before_group = pattern.split('(').next()?;
+    if start != substitution && start.ends_with(['/', '.']) && !before_group.ends_with('/') {
+        return None;
+    }
+    // A path that the pattern misses stays as it is.
+    let unchanged = match path {
+        PathMatch::Exact(text) => escape(text),
+        PathMatch::Prefix(text) => format!("{}(?:/.*)?", escape(text)),
+        PathMatch::Regex(matched) => matched.clone(),
+    };
+    let either = format!("(?:{unchanged})|{}.*", escape(start));
+    Some(PathMatch::Regex(either))
+}
+
+fn shares_backend(route: &Route, other: &Route) -> bool {
+    backends(route).any(|backend| backends(other).any(|same| same == backend))
 }
 
 /// The routes that send the same requests to the backend with one check.
 struct Protected<'a> {
     check: &'a AccessCheck,
-    /// The position of the first among the ways.
-    first: usize,
+    /// Their positions among the ways. Not empty.
+    members: Vec<usize>,
     /// The hosts on which they have no rewrite.
     hosts: BTreeSet<(&'a str, &'a str)>,
     gateways: BTreeSet<&'a ir::ResourceRef>,
+}
+
+impl<'a> Protected<'a> {
+    /// Returns the routes that serve some of their requests without the check on purpose, each with one of them.
+    fn exceptions(&self, ways: &[Way<'a>], steps: &mut usize) -> Vec<(Way<'a>, &'a Route)> {
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
+        for way in self.members.iter().map(|position| ways[*position]) {
+            *steps += way.position;
+            for (position, route) in way.earlier().iter().enumerate() {
+                let id = (&way.route().id, &route.id);
+                if !seen.contains(&id)
+                    && is_open_on_purpose(route, way.route(), self.check, steps)
+                    && !(Way { position, ..way }).is_shadowed(steps)
+                {
+                    seen.insert(id);
+                    found.push((way, &**route));
+                }
+            }
+        }
+        found
+    }
 }
 
 /// Returns the warnings about one backend. `ways` are all its routes, in the order of their hosts and then of
@@ -157,10 +276,12 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
     let received: Vec<_> = ways.iter().map(|way| way.received()).collect();
     let index = PathIndex::new(received.iter().map(|matcher| &matcher.path));
     let mut steps = 0;
-    let mut listed: BTreeMap<&ir::Source, BTreeSet<usize>> = BTreeMap::new();
+    let mut listed: BTreeMap<&ir::Source, BTreeSet<_>> = BTreeMap::new();
     for protected in group_by_check(ways, &received) {
         let check = protected.check;
-        let matcher = &received[protected.first];
+        let original = ways[protected.members[0]];
+        let matcher = &received[protected.members[0]];
+        let mut exceptions = None;
         let found = listed.entry(&check.source).or_default();
         let above = index.above(&matcher.path).into_iter().flatten();
         for position in above.chain(index.below(&matcher.path)) {
@@ -170,7 +291,7 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
             steps += 1;
             if steps > MAX_STEPS {
                 let reason = "too many routes lead to a backend of this policy to compare them all, so one may reach it without the policy: attach the policy to the gateway";
-                warn(check, ways[protected.first], reason.to_owned(), &mut report);
+                warn(check, original, reason.to_owned(), &mut report);
                 break;
             }
             let way = ways[position];
@@ -188,18 +309,34 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
                 continue;
             }
             let both = [matcher, &received[position]];
-            let original = ways[protected.first];
-            let is_open =
-                |route: &Route| is_open_on_purpose(route, original.route(), check, &mut steps);
-            let taken = [way.taken(both, |_| true), original.taken(both, is_open)].concat();
-            steps += way.position + original.position;
+            let exceptions =
+                exceptions.get_or_insert_with(|| protected.exceptions(ways, &mut steps));
+            let mut taken = Vec::new();
+            let mut as_written = Vec::new();
+            for (beside, route) in &*exceptions {
+                taken.extend(beside.taken_by(route, both));
+            }
+            for earlier in way.earlier() {
+                let path = way.taken_by(earlier, both);
+                match path.filter(|path| may_share_path(path, &matcher.path)) {
+                    Some(path) if way.is_shielded_by(earlier, check, &mut steps) => {
+                        taken.push(path)
+                    }
+                    path => as_written.extend(path),
+                }
+            }
+            steps += way.position + exceptions.len();
             let paths = both.map(|matcher| &matcher.path);
-            let taken: Vec<_> = taken.iter().collect();
+            let mut taken: Vec<_> = taken.iter().collect();
+            // The copies of a match are one way.
             if has_path(paths, &taken, &mut steps)
                 && way.avoids_expressions(both, &taken, &mut steps)
-                && found.insert(position)
+                && found.insert((way.host_key(), &way.route().id))
             {
-                warn(check, way, describe(check, original, way), &mut report);
+                taken.extend(&as_written);
+                let is_respelled = !as_written.is_empty() && !has_path(paths, &taken, &mut steps);
+                let reason = describe(check, original, way, is_respelled);
+                warn(check, way, reason, &mut report);
             }
         }
     }
@@ -219,28 +356,33 @@ fn is_open_on_purpose(
         .iter()
         .all(|other| other.digest != check.digest)
         && may_overlap(&route.matcher, &protected.matcher)
-        && backends(route).any(|backend| backends(protected).any(|other| other == backend))
+        && shares_backend(route, protected)
         && (is_exempt || is_narrower(&route.matcher.path, &protected.matcher.path, steps))
 }
 
 fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected<'a>> {
     let mut groups: BTreeMap<_, Vec<Protected<'a>>> = BTreeMap::new();
     for (position, way) in ways.iter().enumerate() {
+        // Its path says too much, and the whole match is among the ways.
+        if way.is_part() {
+            continue;
+        }
         let matcher = &received[position];
         for check in way.route().checks() {
             let alike = groups.entry((&check.source, matcher.rank())).or_default();
             let known = alike
                 .iter()
-                .position(|group| received[group.first] == *matcher);
+                .position(|group| received[group.members[0]] == *matcher);
             let at = known.unwrap_or(alike.len());
             if known.is_none() {
                 alike.push(Protected {
                     check,
-                    first: position,
+                    members: Vec::new(),
                     hosts: BTreeSet::new(),
                     gateways: BTreeSet::new(),
                 });
             }
+            alike[at].members.push(position);
             alike[at].gateways.extend(way.gateway);
             if way.route().rewrite.is_none() {
                 alike[at].hosts.insert(way.host_key());
@@ -250,7 +392,7 @@ fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected
     groups.into_values().flatten().collect()
 }
 
-fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>) -> String {
+fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, is_respelled: bool) -> String {
     let source = &open.route().source;
     let domain = &open.host.domain;
     let port = open.port;
@@ -265,8 +407,13 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>) -> String {
         .gateway
         .map(|name| format!(" of {name}"))
         .unwrap_or_default();
+    let spelling = if is_respelled {
+        ", in another letter case or spelling"
+    } else {
+        ""
+    };
     format!(
-        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it: {fix}",
+        "is bypassed on host {domain}, port {port}{gateway}: {} of {} reaches the backend and path of {} without it{spelling}: {fix}",
         source.field,
         source.resource,
         protected.route().source.resource
