@@ -1,5 +1,7 @@
 //! HTTP route tables, virtual hosts and routes.
 
+mod host;
+
 use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;

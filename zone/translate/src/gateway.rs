@@ -113,12 +113,8 @@ impl Translator {
             None => self.update_mesh_gateway(view, &mut report),
         };
         self.update_policy_clusters(view);
-        self.routing.report(&mut report);
+        self.routing.report(&listeners, &mut report);
         edge::kuma::report_unused_fields(view, &mut report);
-        edge::bypass::streams::report(
-            listeners.iter().map(|listener| (None, listener)),
-            &mut report,
-        );
 
         let mesh = &view.upstreams.mesh;
         let needs_mesh_ca =

@@ -26,7 +26,7 @@ use torii_ir::{self as ir, Diagnostics};
 use torii_resource::edge::Exemptions;
 
 use crate::edge::ListenerEdge;
-use crate::edge::bypass::Bypasses;
+use crate::edge::bypass::{Bypasses, streams};
 use crate::kuma::backend::{ClusterRef, RouteResource};
 
 use table::CachedTable;
@@ -166,11 +166,13 @@ impl RoutingCache {
         all.cloned().collect()
     }
 
-    /// Copies the cached diagnostics into `report`, and adds those that involve several hosts.
-    pub(crate) fn report(&mut self, report: &mut Diagnostics) {
-        let tables = self.tables.iter();
-        let hosts = tables.map(|(name, table)| (name.clone(), table.hosts()));
-        self.bypasses.update(hosts.collect(), report);
+    /// Copies the cached diagnostics into `report`, and adds those that involve several hosts or `listeners`.
+    pub(crate) fn report(&mut self, listeners: &[ir::Listener], report: &mut Diagnostics) {
+        let mut hosts = streams::tables(listeners);
+        for (name, table) in &self.tables {
+            hosts.insert(name.clone(), table.hosts());
+        }
+        self.bypasses.update(hosts, report);
         self.clusters.report(report);
         for (name, table) in &self.tables {
             table.report(name, &self.clusters, report);

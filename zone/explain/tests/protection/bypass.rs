@@ -198,3 +198,37 @@ fn copies_of_one_match_do_not_use_up_the_list_of_ways() {
     ));
     zone.expect_problem(POLICY, "is bypassed on host c.com");
 }
+
+#[test]
+fn connections_and_requests_to_one_backend_are_compared() {
+    let listeners = "[{name: web, port: 80, protocol: HTTP}, {name: raw, port: 90, protocol: TCP}]";
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&format!(
+        "{{type: Gateway, name: edge.ns, spec: {{gatewayClassName: torii, listeners: {listeners}}}}}"
+    ));
+    zone.write("{type: TCPRoute, name: raw.ns, spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}]}]}}");
+    zone.write("route admin a.com /admin; policy staff admin");
+    zone.expect_problem(POLICY, "is bypassed on host *, port 90");
+    let of_connections = zone.document("policy staff raw");
+    zone.write(&of_connections.replace("HTTPRoute", "TCPRoute"));
+    zone.expect_problem(POLICY, "is bypassed on host a.com, port 80");
+    zone.write("policy staff edge");
+    assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn route_that_gets_no_request_opens_no_path_on_purpose() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app a.com /; policy staff app; route admin a.com /admin; policy same admin");
+    zone.write("route dead a.com /admin; route other b.com /admin");
+    zone.expect_problem(POLICY, "is bypassed on host b.com");
+}
+
+#[test]
+fn copy_of_a_match_does_not_protect_the_expression_of_another_rule() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(
+        r"route admin * /admin; policy staff admin; route php a.com ~.*\.php; route app b.com /",
+    );
+    assert_eq!(zone.problems(), [""; 0]);
+}

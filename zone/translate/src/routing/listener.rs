@@ -94,20 +94,12 @@ impl CachedListener {
     /// Returns a virtual host without routes that has the listener's policies.
     pub(super) fn host(&self, domain: &str) -> ir::VirtualHost {
         let mut host = ir::VirtualHost {
-            source: self.settings.source.clone(),
-            domain: domain.to_owned(),
             require_tls: self.settings.secure,
             allowed_clients: self.settings.allowed_clients.clone(),
             faults: self.faults.clone(),
             response: self.settings.response.clone(),
-            common_retry: None,
-            routes: Vec::new(),
             fallback: self.settings.fallback,
-            policies: ir::HttpPolicies::none(),
-            challenges: BTreeMap::new(),
-            health: None,
-            guards: ir::edge::Guards::default(),
-            request: ir::HeaderEdits::default(),
+            ..ir::VirtualHost::new(self.settings.source.clone(), domain)
         };
         self.settings
             .edge

@@ -244,20 +244,10 @@ impl TableBuilder<'_> {
             .map(|host| (host.allowed_clients, host.faults))
             .unwrap_or_default();
         let node = ir::VirtualHost {
-            source,
-            domain: domain.to_owned(),
-            require_tls: false,
             allowed_clients,
             faults,
-            response: ir::HeaderEdits::default(),
-            common_retry: None,
-            routes: Vec::new(),
             fallback: Some(Fallback::Misdirected),
-            policies: ir::HttpPolicies::none(),
-            challenges: BTreeMap::new(),
-            health: None,
-            guards: ir::edge::Guards::default(),
-            request: ir::HeaderEdits::default(),
+            ..ir::VirtualHost::new(source, domain)
         };
         let nodes = &mut self.table.nodes;
         if nodes.map(domain).get(domain).map(Arc::as_ref) != Some(&node) {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_ir::{self as ir, Diagnostic, Diagnostics, Traffic};
+use torii_ir::{self as ir, Diagnostic, Diagnostics};
 
-use super::{Bypasses, TableHosts, streams};
+use super::{Bypasses, TableHosts};
 
 /// The routes and the TCP and TLS listeners of one translated gateway.
 #[derive(Clone, Debug, Default)]
@@ -13,8 +13,6 @@ pub struct GatewayWays {
     gateway: Option<Arc<ir::ResourceRef>>,
     mesh: Arc<str>,
     tables: BTreeMap<Arc<str>, TableHosts>,
-    /// Empty if no listener has a TCP route.
-    listeners: Arc<[ir::Listener]>,
 }
 
 impl GatewayWays {
@@ -27,20 +25,10 @@ impl GatewayWays {
         for table in tables.values_mut() {
             table.gateway.clone_from(&name);
         }
-        let mut chains = gateway
-            .listeners
-            .iter()
-            .flat_map(|listener| &listener.chains);
-        let has_streams = chains.any(|chain| matches!(chain.traffic, Traffic::Tcp(_)));
         Self {
             gateway: name,
             mesh: gateway.mesh.clone(),
             tables,
-            listeners: if has_streams {
-                gateway.listeners.clone()
-            } else {
-                Arc::default()
-            },
         }
     }
 }
@@ -74,19 +62,16 @@ impl ZoneBypasses {
         let mut report = Diagnostics::default();
         for (mesh, gateways) in by_mesh {
             let mut tables = BTreeMap::new();
-            let mut listeners = Vec::new();
             for (name, ways) in gateways {
                 for (table, hosts) in &ways.tables {
                     // The names of a MeshGateway's tables are unique only within it.
                     tables.insert(format!("{name} {table}").into(), hosts.clone());
                 }
-                listeners.extend(ways.listeners.iter().map(|listener| (Some(name), listener)));
             }
             self.meshes
                 .entry(mesh.clone())
                 .or_default()
                 .update(tables, &mut report);
-            streams::report(listeners.into_iter(), &mut report);
         }
         let (_, warnings) = report.finish();
         warnings

@@ -1,64 +1,70 @@
-//! Compares the TCP and TLS listeners that lead to one backend.
+//! Presents the TCP and TLS listeners as route tables, so that they are compared with all other ways to a backend.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use torii_ir::name::service_of_cluster;
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Traffic};
+use torii_ir::edge::Protection;
+use torii_ir::{self as ir, Traffic};
 
-use super::ways::MAX_LISTED;
+use super::TableHosts;
 
-/// Warns about the chains that reach the backend of an address rule without it. With gateways beside the
-/// listeners, it warns only about the chains of those that lack the rule.
-pub(crate) fn report<'a>(
-    listeners: impl Iterator<Item = (Option<&'a ir::ResourceRef>, &'a ir::Listener)>,
-    report: &mut Diagnostics,
-) {
-    let mut by_backend: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-    for (gateway, listener) in listeners {
+/// Returns a table for each port that has such listeners, with a host for each server name.
+pub(crate) fn tables(listeners: &[ir::Listener]) -> BTreeMap<Arc<str>, TableHosts> {
+    let mut tables: BTreeMap<_, TableHosts> = BTreeMap::new();
+    for listener in listeners {
         for chain in &listener.chains {
-            let Traffic::Tcp(route) = &chain.traffic else {
-                continue;
-            };
-            for backend in &route.backends {
-                let ways = by_backend.entry(service_of_cluster(backend.target.cluster()));
-                ways.or_default().push((gateway, listener, chain, route));
-            }
-        }
-    }
-    for ways in by_backend.into_values() {
-        let mut checks = BTreeMap::new();
-        for (gateway, _, _, route) in &ways {
-            for check in &route.checks {
-                let (_, gateways) = checks
-                    .entry(&check.source)
-                    .or_insert((check, BTreeSet::new()));
-                gateways.extend(*gateway);
-            }
-        }
-        for (check, gateways) in checks.into_values() {
-            let open = ways.iter().filter(|(gateway, listener, chain, route)| {
-                gateway.is_none_or(|gateway| !gateways.contains(gateway))
-                    && route
-                        .checks
-                        .iter()
-                        .all(|other| other.digest != check.digest)
-                    && !check.is_intended(&chain.server_name, listener.port)
-            });
-            for (gateway, listener, chain, _) in open.take(MAX_LISTED) {
-                let gateway = gateway
-                    .map(|name| format!(" of {name}"))
-                    .unwrap_or_default();
-                let name = &chain.server_name;
-                let port = listener.port;
-                let location = DiagnosticLocation {
-                    xds_name: &listener.name,
-                    resource: &check.source.resource.key(),
+            if let Traffic::Tcp(route) = &chain.traffic
+                && let Some(route) = for_all_requests(route)
+            {
+                let name = format!("{}:connections", listener.name);
+                let table = tables.entry(name.into()).or_default();
+                table.port = listener.port;
+                let host = ir::VirtualHost {
+                    routes: vec![Arc::new(route)],
+                    ..ir::VirtualHost::new(chain.source.clone(), &chain.server_name)
                 };
-                let reason = format!(
-                    "is bypassed on host {name}, port {port}{gateway}: its connections reach the same backend without it: protect those too, or add {{hostname: '{name}', port: {port}}} to intendedBypasses"
-                );
-                report.note(location, &*check.source.field, reason);
+                table.hosts[1].insert(chain.server_name.as_str().into(), Arc::new(host));
             }
         }
     }
+    tables
+}
+
+/// A connection can carry any request. Returns `None` for a route without backends.
+fn for_all_requests(route: &ir::TcpRoute) -> Option<ir::Route> {
+    let source = route.backends.first()?.source.clone();
+    let rule = ir::Rule {
+        request: ir::HeaderEdits::default(),
+        response: ir::HeaderEdits::default(),
+        policies: ir::HttpPolicies::none(),
+        protection: Some(Arc::new(Protection {
+            checks: route.checks.clone(),
+            ..Protection::default()
+        })),
+        action: ir::Action::Forward(ir::Forward {
+            backends: route.backends.clone(),
+            mirrors: Vec::new(),
+            host: None,
+            traffic: Arc::default(),
+            grpc: false,
+        }),
+    };
+    Some(ir::Route {
+        id: ir::RouteId {
+            resource: source.resource.clone(),
+            rule: 0,
+            r#match: 0,
+        },
+        source,
+        tie_break: ir::TieBreak::Listed,
+        matcher: ir::HttpMatch {
+            path: ir::PathMatch::Prefix(String::new()),
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+        },
+        text_prefix: false,
+        rewrite: None,
+        rule: Arc::new(rule),
+    })
 }

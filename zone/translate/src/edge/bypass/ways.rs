@@ -19,7 +19,7 @@ use crate::edge::path_index::PathIndex;
 use crate::edge::precedence::path_condition;
 
 /// How many ways are listed for one check and backend.
-pub(super) const MAX_LISTED: usize = 3;
+const MAX_LISTED: usize = 3;
 /// The work for one backend, in the steps of `torii_protection`.
 const MAX_STEPS: usize = 1_000_000;
 const ALL_PATHS: PathMatch = PathMatch::Prefix(String::new());
