@@ -5,7 +5,7 @@
 pub(crate) mod acme;
 mod authentication;
 pub(crate) mod challenges;
-mod check;
+pub(crate) mod check;
 mod client_traffic;
 pub(crate) mod closed;
 pub(crate) mod compile;

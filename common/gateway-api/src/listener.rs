@@ -249,11 +249,15 @@ impl CheckedListener {
             let message = "the listener is not served because it has no valid CA certificate";
             self.rejection = Some(ApiFailure::new("NoValidCACertificate", message).at(&field));
         }
+        let source = gateway.field(field);
+        // An unknown mode fails closed.
+        let allows_insecure = validation.mode.as_deref() == Some("AllowInsecureFallback");
+        let listed = frontend.per_port.iter().map(|entry| entry.port);
         Some(ClientValidation {
-            source: gateway.field(field),
+            check: (!allows_insecure).then(|| crate::edge::check::of_frontend(&source, listed)),
+            source,
             ca: ca?,
-            // An unknown mode fails closed.
-            allows_insecure: validation.mode.as_deref() == Some("AllowInsecureFallback"),
+            allows_insecure,
         })
     }
 

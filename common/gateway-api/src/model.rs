@@ -153,6 +153,8 @@ pub struct ClientValidation {
     pub ca: Arc<CaBundle>,
     /// Whether clients without a valid certificate are accepted too.
     pub allows_insecure: bool,
+    /// Set unless they are. Other ports may lack it if `perPort` lists them.
+    pub check: Option<Arc<torii_ir::edge::AccessCheck>>,
 }
 
 /// The kind of a route.

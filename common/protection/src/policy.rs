@@ -23,7 +23,8 @@ const AUTHORIZATION: &str = "authorization";
 const CREDENTIALS: &str = "authentication";
 const CREDENTIALS_OR_ADDRESS: &str = "authentication outside some addresses";
 
-/// Returns whether a resource is a policy whose loss is noticed, or a route with an `ExternalAuth` filter.
+/// Returns whether a resource is a policy whose loss is noticed, a route with an `ExternalAuth` filter, or a
+/// Gateway that checks client certificates on single ports.
 pub fn is_restricting(resource: &Resource) -> bool {
     let has_check =
         |filters: &[api::Filter]| filters.iter().any(|filter| filter.external_auth.is_some());
@@ -37,6 +38,10 @@ pub fn is_restricting(resource: &Resource) -> bool {
         }),
         "GRPCRoute" => api::GRPCRoute::decode(&resource.spec)
             .is_ok_and(|route| route.rules.iter().any(|rule| has_check(&rule.filters))),
+        "Gateway" => api::Gateway::decode(&resource.spec)
+            .ok()
+            .and_then(|gateway| gateway.tls?.frontend)
+            .is_some_and(|frontend| !frontend.per_port.is_empty()),
         kind => RESTRICTION_KINDS.contains(&kind),
     }
 }

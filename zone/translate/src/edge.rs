@@ -44,6 +44,8 @@ pub(crate) struct ListenerEdge {
     pub(crate) is_masqueraded: bool,
     /// How that chain verifies client certificates.
     pub(crate) verification: Option<ir::ClientVerification>,
+    /// Set if the Gateway itself requires them.
+    pub(crate) certificate_check: Option<Arc<AccessCheck>>,
     /// Empty if the listener terminates TLS.
     pub(crate) challenges: Challenges,
     /// Set for a MeshGateway, whose routes do not carry their policies.

@@ -60,3 +60,16 @@ pub(super) fn of_filter(
         intended_bypasses: Vec::new(),
     })
 }
+
+/// Returns the check of client certificates that a Gateway requires at `source`. The ports in its `perPort` have
+/// what its owner intends.
+pub(crate) fn of_frontend(source: &Source, ports: impl Iterator<Item = u32>) -> Arc<AccessCheck> {
+    let bypasses = ports.map(|port| (ANY_HOST.to_owned(), Some(port)));
+    Arc::new(AccessCheck {
+        source: source.clone(),
+        // A port with other CAs has them on purpose too.
+        digest: blake3::hash(b"spec.tls.frontend").into(),
+        exempt_rules: Vec::new(),
+        intended_bypasses: bypasses.collect(),
+    })
+}

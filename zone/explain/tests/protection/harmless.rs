@@ -162,6 +162,16 @@ fn listener_that_leaves_the_port_of_its_client_certificates_is_a_loss() {
     };
     let mut zone = Zone::new("HTTPRoute");
     zone.write(&gateway(443, 443));
+    // Otherwise admission would not compare the write.
+    let parsed = torii_resource::format::universal::parse(&gateway(443, 443), "test").unwrap();
+    let stored = torii_resource::Resource {
+        key: parsed[0].resource.key.clone(),
+        labels: parsed[0].resource.labels.clone(),
+        spec: parsed[0].resource.spec.clone(),
+        created: torii_resource::Stamp::default(),
+        modified: torii_resource::Stamp::default(),
+    };
+    assert!(torii_protection::is_restricting(&stored));
     assert_eq!(causes(&zone.clone().write(&gateway(8443, 8443))), []);
     assert_eq!(causes(&zone.write(&gateway(8443, 443))), [Takeover]);
 }

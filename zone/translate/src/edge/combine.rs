@@ -73,7 +73,7 @@ impl Combination {
             ..Self::default()
         };
         let mut attached: Vec<_> = listener.attached.iter().chain(&rule.added).collect();
-        if attached.is_empty() {
+        if attached.is_empty() && listener.certificate_check.is_none() {
             return result;
         }
         let mut policies = HttpPolicies {
@@ -86,7 +86,8 @@ impl Combination {
         attached.retain(|entry| !rule.exempt.contains(entry));
         let merged = MergedPolicies::new(attached);
         result.add_lost_fields(&merged);
-        result.protection = protection::of(&merged, &rule.exempt);
+        result.protection =
+            protection::of(&merged, &rule.exempt, listener.certificate_check.clone());
         // A chain has the origins of its own settings.
         policies.origins = merged
             .origins(|kind| ![ResolvedClientTraffic::KIND, GlobalTraffic::KIND].contains(&kind));

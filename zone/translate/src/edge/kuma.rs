@@ -143,6 +143,7 @@ pub(crate) fn listener_edge(
         client: chain.client.clone(),
         is_masqueraded: super::client::is_masqueraded(view),
         verification: chain.client_validation.clone(),
+        certificate_check: None,
         challenges,
         of_mesh: Some(Arc::clone(&view.edge_policies)),
         of_wildcard: wildcard

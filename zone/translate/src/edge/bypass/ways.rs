@@ -398,6 +398,8 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, is_respelled
     let port = open.port;
     let fix = if check.source.resource == protected.route().source.resource {
         "give that rule the same filter, or use an AuthorizationPolicy".to_owned()
+    } else if check.source.resource.kind == "Gateway" {
+        format!("protect those requests too, or list port {port} in spec.tls.frontend.perPort")
     } else {
         format!(
             "protect those requests too, or add {{hostname: '{domain}', port: {port}}} to intendedBypasses"

@@ -4,16 +4,19 @@ use std::sync::Arc;
 
 use torii_gateway_api::edge::{AttachedPolicy, Defeat, MergedPolicies, PolicyLevel};
 use torii_ir::edge::{
-    Authentication, AuthenticationMethod, HiddenCredential, KeyLocation, Protection,
+    AccessCheck, Authentication, AuthenticationMethod, HiddenCredential, KeyLocation, Protection,
 };
 use torii_resource::edge::FieldRole;
 
 /// Returns the checks of the `merged` policies and of those from which the rule is `exempt`, if any.
+/// `of_gateway` is that of the Gateway itself.
 pub(super) fn of(
     merged: &MergedPolicies<'_>,
     exempt: &[AttachedPolicy],
+    of_gateway: Option<Arc<AccessCheck>>,
 ) -> Option<Arc<Protection>> {
     let mut protection = Protection::default();
+    protection.checks.extend(of_gateway);
     for entry in exempt {
         protection.waived.extend(entry.policy.check.clone());
     }

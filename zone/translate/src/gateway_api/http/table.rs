@@ -206,6 +206,7 @@ fn table_listener(
         policies,
         ..context
     });
+    let validation = listener.client_validation.as_ref();
     TableListener {
         source: listener.source.clone(),
         port: listener.port,
@@ -221,6 +222,7 @@ fn table_listener(
             client: chain.client.clone(),
             is_masqueraded: crate::edge::client::is_masqueraded(context.view),
             verification: chain.client_validation.clone(),
+            certificate_check: validation.and_then(|validation| validation.check.clone()),
             challenges: challenges(listener, context),
             ..ListenerEdge::default()
         },
