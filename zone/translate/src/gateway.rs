@@ -87,10 +87,12 @@ impl Translator {
             *self = Self::default();
         }
         let mut translation = self.update(view);
-        if self.routing.clusters.has_name_conflict() {
-            // Two destinations have the same cluster name. Translate again with an empty cache, so
-            // that the winner does not depend on earlier views.
+        let hiding_ports = self.routing.ports_beside_logins();
+        // Translate again with an empty cache if two destinations have the same cluster name, so that the
+        // winner does not depend on earlier views, or if a port has got its first login or lost its last.
+        if self.routing.clusters.has_name_conflict() || hiding_ports != self.routing.hiding_ports {
             *self = Self::default();
+            self.routing.hiding_ports = hiding_ports;
             translation = self.update(view);
         }
         self.view = Some(view.clone());

@@ -16,7 +16,7 @@ mod listener;
 mod table;
 mod warnings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -103,6 +103,8 @@ pub(crate) struct RoutingCache {
     tables: BTreeMap<Arc<str>, CachedTable>,
     pub(crate) clusters: ClusterCache,
     pub(crate) bypasses: Bypasses,
+    /// The ports whose hosts remove login cookies. It must not change while there are tables.
+    pub(crate) hiding_ports: BTreeSet<u32>,
 }
 
 impl RoutingCache {
@@ -117,6 +119,7 @@ impl RoutingCache {
             view,
             table: self.tables.entry(name.clone()).or_default(),
             clusters: &mut self.clusters,
+            hiding_ports: &self.hiding_ports,
         }
     }
 
@@ -158,6 +161,20 @@ impl RoutingCache {
             .flat_map(CachedTable::needed_policies)
             .cloned()
             .collect()
+    }
+
+    /// Returns the ports that get the cookies of another port's login. Browsers send them to all HTTPS ports of a host.
+    pub(crate) fn ports_beside_logins(&self) -> BTreeSet<u32> {
+        let mut secure = BTreeSet::new();
+        let mut with_login = BTreeSet::new();
+        for table in self.tables.values() {
+            for (port, has_login) in table.https_listeners() {
+                secure.insert(port);
+                with_login.extend(has_login.then_some(port));
+            }
+        }
+        secure.retain(|port| with_login.iter().any(|other| other != port));
+        secure
     }
 
     /// Returns the health endpoints of all virtual hosts.

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_gateway_api::edge::AttachedPolicy;
+use torii_gateway_api::edge::{AttachedPolicy, PolicyContent};
 use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 
@@ -26,6 +26,7 @@ pub(crate) struct TableBuilder<'a> {
     pub(super) view: &'a GatewayGroupView,
     pub(super) table: &'a mut CachedTable,
     pub(super) clusters: &'a mut ClusterCache,
+    pub(super) hiding_ports: &'a BTreeSet<u32>,
 }
 
 /// The cached route table of one filter chain.
@@ -215,6 +216,8 @@ impl TableBuilder<'_> {
             host.replace_routes(node, routes);
         }
         node.guards = guarded.guards;
+        node.guards.hides_login_cookies |=
+            self.hiding_ports.contains(&settings.port) && node.policies.login().is_none();
     }
 
     /// Replaces any host of `domain` with one that has no routes.
@@ -355,6 +358,24 @@ impl CachedTable {
         self.listeners
             .values()
             .flat_map(CachedListener::needed_policies)
+    }
+
+    /// Returns the port of each listener that browsers can reach with HTTPS, and whether it has a login.
+    pub(super) fn https_listeners(&self) -> impl Iterator<Item = (u32, bool)> {
+        self.listeners.values().filter_map(|listener| {
+            let settings = &listener.settings;
+            let has_login =
+                listener
+                    .needed_policies()
+                    .any(|attached| match &attached.policy.content {
+                        Ok(PolicyContent::Authentication(Some(policy))) => {
+                            policy.check.login().is_some()
+                        }
+                        _ => false,
+                    });
+            let is_https = settings.secure || settings.edge.client.trusted_proxies.is_some();
+            is_https.then_some((settings.port, has_login))
+        })
     }
 
     /// Copies the cached diagnostics into `report`. `name` is the name of the table.
