@@ -1,15 +1,19 @@
 //! Recognizes the routes that get protected requests by their precedence, and still take no check from them.
 
-use torii_resource::edge::Requests;
+use torii_resource::edge::{Requests, RetainedMatch};
+use torii_resource::gateway_api::acceptance::intersection;
+use torii_resource::hostname::covers;
+use torii_resource::http_match::PathMatch;
 
+use crate::example::Sample;
 use crate::index::ProtectionIndex;
-use crate::loss::{has_policy, matches_of};
-use crate::overlap::is_narrower;
+use crate::loss::{has_policy, matches_of, missing_checks};
+use crate::overlap::{implies_conditions, is_narrower};
 use crate::policy::Restriction;
 use crate::route::RouteMatch;
 use crate::search::{Search, TooComplex};
 
-impl Search<'_> {
+impl<'a> Search<'a> {
     /// Returns whether `inner` has a narrower path than `outer`.
     pub(crate) fn is_narrower(
         &self,
@@ -22,36 +26,111 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// Returns whether `other` asks for a part of the paths of `protected` for another backend.
+    /// Returns whether `other` asks for a part of the paths or hostnames of `protected` for another backend.
     pub(crate) fn is_other_service(
         &self,
         protected: &RouteMatch,
         other: &RouteMatch,
     ) -> Result<bool, TooComplex> {
-        Ok(!protected.rule.backends.may_share(&other.rule.backends.all)
-            && self.is_narrower(&other.requests, &protected.requests)?)
+        if protected.rule.backends.may_share(&other.rule.backends.all) {
+            return Ok(false);
+        }
+        let [outer, inner] = [protected, other].map(|entry| &entry.requests.hostname);
+        let mut current = matches_of(self.after, &protected.rule.route);
+        // If the protected match is gone, the other may be its successor.
+        let is_other_site = outer != inner
+            && covers(outer, inner)
+            && current.any(|entry| entry.requests == protected.requests);
+        Ok(is_other_site || self.is_narrower(&other.requests, &protected.requests)?)
     }
 
-    /// Returns whether the route of `protected` still has that match and `policy`, and a zone keeps them from
-    /// `other`.
-    pub(crate) fn is_kept_by_zone(
+    /// Returns the requests of a retained match that lose `policy` because they go to `other`, which is not
+    /// more specific.
+    pub(crate) fn falls_to(
         &self,
-        protected: &RouteMatch,
+        entry: &RetainedMatch,
         policy: &Restriction,
         other: &RouteMatch,
-    ) -> Result<bool, TooComplex> {
-        let mut current = matches_of(self.after, &protected.rule.route);
-        let Some(current) = current.find(|entry| entry.requests == protected.requests) else {
-            return Ok(false);
+    ) -> Result<Option<Sample>, TooComplex> {
+        let requests = &entry.requests;
+        let applied = self.restrictions(self.after, other)?;
+        if applied.iter().any(|version| version.is_like(policy)) {
+            return Ok(None);
+        }
+        // A broader route to other backends serves a site of its own. One with the same path may be the
+        // successor of the match.
+        if !other.rule.backends.may_share(&entry.backends)
+            && self.is_narrower(requests, &other.requests)?
+        {
+            return Ok(None);
+        }
+        // A narrower route may check its requests in its own way, as it could with precedence.
+        if missing_checks(policy, &applied).is_empty()
+            && self.is_narrower(&other.requests, requests)?
+        {
+            return Ok(None);
+        }
+        let kept = self.kept_paths(requests, policy, other)?;
+        self.taken_except(requests, None, other, kept)
+    }
+
+    /// Returns the paths of `requests` that a zone keeps from `other` after the change, for matches with `policy`.
+    pub(crate) fn kept_paths(
+        &self,
+        requests: &Requests,
+        policy: &Restriction,
+        other: &RouteMatch,
+    ) -> Result<Vec<&'a PathMatch>, TooComplex> {
+        let mut kept = Vec::new();
+        let Some(hostname) = intersection(&requests.hostname, &other.requests.hostname) else {
+            return Ok(kept);
         };
-        let mut restrictions = self.after.restrictions(current).into_iter();
-        Ok(restrictions.any(|version| version.key() == policy.key())
-            && self.keeps_requests(self.after, current, other)?)
+        let shared = Requests {
+            hostname: hostname.clone(),
+            ..requests.clone()
+        };
+        let both = [&requests.matcher, &other.requests.matcher];
+        for entry in self.overlapping(self.after, &shared, false)? {
+            let mut restrictions = self.after.restrictions(entry).into_iter();
+            if restrictions.any(|version| version.is_like(policy))
+                && !policy.is_limit()
+                && implies_conditions(both, &entry.requests.matcher)
+                && self.keeps_requests(self.after, entry, other)?
+            {
+                kept.push(&entry.requests.matcher.path);
+            }
+        }
+        Ok(kept)
+    }
+
+    /// Returns whether `new` already existed, and a zone did not let `old` serve the requests that match both.
+    pub(crate) fn was_kept_from(
+        &self,
+        old: &RouteMatch,
+        new: &RouteMatch,
+    ) -> Result<bool, TooComplex> {
+        let mut versions = matches_of(self.before, &new.rule.route);
+        match versions.find(|earlier| earlier.requests == new.requests) {
+            Some(earlier) => self.is_withheld(self.before, earlier, old),
+            None => Ok(false),
+        }
     }
 
     /// Returns whether a zone gives `protected` its requests even if `other` has precedence (decision 058).
     /// Where a zone answers 500 instead, it returns `false`.
     pub(crate) fn keeps_requests(
+        &self,
+        index: &ProtectionIndex,
+        protected: &RouteMatch,
+        other: &RouteMatch,
+    ) -> Result<bool, TooComplex> {
+        Ok(self.is_withheld(index, protected, other)?
+            && (!lacks_check(index, protected, other)
+                || self.is_narrower(&protected.requests, &other.requests)?))
+    }
+
+    /// Returns whether a zone gives `other` none of the requests of `protected`.
+    fn is_withheld(
         &self,
         index: &ProtectionIndex,
         protected: &RouteMatch,
@@ -66,9 +145,7 @@ impl Search<'_> {
             return Ok(false);
         }
         Ok(lacks_check(index, other, protected)
-            && !self.is_narrower(&other.requests, &protected.requests)?
-            && (!lacks_check(index, protected, other)
-                || self.is_narrower(&protected.requests, &other.requests)?))
+            && !self.is_narrower(&other.requests, &protected.requests)?)
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use torii_resource::ResourceKey;
 use torii_resource::edge::{BackendName, MatchKind, Requests};
+use torii_resource::hostname::covers;
 use torii_resource::http_match::PathMatch;
 
 use crate::example::Sample;
@@ -131,8 +132,13 @@ impl Search<'_> {
         for old in self.overlapping(self.before, &new.requests, true)? {
             self.compare(old, new, found)?;
         }
+        // Fewer hostnames protect nothing new.
         let earlier = matches_of(self.before, &new.rule.route)
-            .find(|old| old.requests == new.requests)
+            .find(|old| {
+                let [old, new] = [old, new].map(|entry| &entry.requests);
+                (&old.port, &old.matcher) == (&new.port, &new.matcher)
+                    && covers(&old.hostname, &new.hostname)
+            })
             .map(|old| self.before.restrictions(old))
             .unwrap_or_default();
         for policy in self.after.restrictions(new) {
@@ -245,12 +251,13 @@ impl Search<'_> {
             if is_same && checks.is_empty() {
                 continue;
             }
-            let Some(shared) = self.taken(&old.requests, Some(old), new)? else {
+            if self.is_other_service(old, new)? || self.was_kept_from(old, new)? {
                 return Ok(());
-            };
-            if self.is_other_service(old, new)? || self.is_kept_by_zone(old, policy, new)? {
-                continue;
             }
+            let kept = self.kept_paths(&old.requests, policy, new)?;
+            let Some(shared) = self.taken_except(&old.requests, Some(old), new, kept)? else {
+                continue;
+            };
             let cause = if policy.is_filter() {
                 LossCause::Takeover
             } else if is_same || !self.still_names(old, policy) {
@@ -363,12 +370,10 @@ impl Search<'_> {
             {
                 continue;
             }
-            let Some(shared) = self.taken(requests, None, other)? else {
+            let kept = self.kept_paths(requests, policy, other)?;
+            let Some(shared) = self.taken_except(requests, None, other, kept)? else {
                 continue;
             };
-            if self.is_kept_by_zone(new, policy, other)? {
-                continue;
-            }
             // Otherwise a team could close the older route of another.
             let is_own = (&other.rule.namespace, other.rule.is_global)
                 == (&new.rule.namespace, new.rule.is_global);

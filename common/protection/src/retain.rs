@@ -444,19 +444,13 @@ impl<'a> Search<'a> {
             );
         }
         for other in self.overlapping(self.after, requests, true)? {
-            if !other.rule.answers_itself
-                && !is_decided(other.rule.is_global)
-                && !other.is_more_specific_than(requests)
-                && !self
-                    .restrictions(self.after, other)?
-                    .iter()
-                    .any(|applied| applied.is_like(policy))
-                // A broader route to other backends serves a site of its own. One with the same path may
-                // be the successor of the match.
-                && (other.rule.backends.may_share(&entry.backends)
-                    || !self.is_narrower(requests, &other.requests)?)
-                && let Some(shared) = self.taken(requests, None, other)?
+            if other.rule.answers_itself
+                || is_decided(other.rule.is_global)
+                || other.is_more_specific_than(requests)
             {
+                continue;
+            }
+            if let Some(shared) = self.falls_to(entry, policy, other)? {
                 return Ok(Served::Weaker(Box::new(shared), Taker::Rule(other)));
             }
         }

@@ -93,6 +93,17 @@ impl<'a> Search<'a> {
         earlier: Option<&RouteMatch>,
         now: &RouteMatch,
     ) -> Result<Option<Sample>, TooComplex> {
+        self.taken_except(requests, earlier, now, Vec::new())
+    }
+
+    /// Like [`Self::taken`], without the paths that `now` does not get in spite of its precedence.
+    pub(crate) fn taken_except(
+        &self,
+        requests: &Requests,
+        earlier: Option<&RouteMatch>,
+        now: &RouteMatch,
+        mut taken: Vec<&'a PathMatch>,
+    ) -> Result<Option<Sample>, TooComplex> {
         let Some(hostname) = intersection(&requests.hostname, &now.requests.hostname) else {
             return Ok(None);
         };
@@ -113,7 +124,6 @@ impl<'a> Search<'a> {
                 return Ok(None);
             }
         }
-        let mut taken = Vec::new();
         for (index, entry, is_earlier) in
             [(self.after, Some(now), false), (self.before, earlier, true)]
         {

@@ -175,3 +175,43 @@ fn listener_that_leaves_the_port_of_its_client_certificates_is_a_loss() {
     assert_eq!(causes(&zone.clone().write(&gateway(8443, 8443))), []);
     assert_eq!(causes(&zone.write(&gateway(8443, 443))), [Takeover]);
 }
+
+#[test]
+fn protected_match_may_change_while_a_zone_keeps_its_requests() {
+    for (first, second) in [
+        ("* ~/admin(/.*)?", "* /admin"),
+        ("a.com /admin", "* /admin"),
+    ] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!(
+            r"route app a.com /; route php a.com ~.*\.php; route admin {first}; policy staff admin"
+        ));
+        let losses = causes(&zone.write(&format!("route admin {second}")));
+        assert_eq!(losses, [], "{first}");
+        zone.expect("a.com/admin/x 403, a.com/admin/x.php 403");
+    }
+}
+
+#[test]
+fn rule_loses_nothing_that_a_zone_kept_from_it() {
+    let customers = "{type: AuthorizationPolicy, name: customers.ns, spec: {targetRefs: [{kind: HTTPRoute, name: app}], sourceIPs: {deny: [192.0.2.0/24]}}}";
+    for first in ["a.com /", r"* ~.*\.json"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write(&format!(
+            "route admin * /admin; policy staff admin; route app {first}; {customers}"
+        ));
+        assert_eq!(causes(&zone.write("route app * /")), [], "{first}");
+        zone.expect("a.com/admin/x.json 403");
+    }
+}
+
+#[test]
+fn new_hostname_with_its_own_backend_is_no_loss() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route app * /; policy staff app");
+    let backends = json!([{"name": "status", "port": 80}]);
+    let status = route("status", &["b.com"], json!({"backendRefs": backends}));
+    let successor = format!("-route app; {status}");
+    assert_eq!(causes(&zone.clone().write(&successor)), [Takeover]);
+    assert_eq!(causes(&zone.write(&status)), []);
+}
