@@ -183,11 +183,11 @@ fn checks(spec: Option<&PolicySpec>, fields: &PolicyFields) -> BTreeSet<&'static
             ),
         ],
         Some(PolicySpec::BodyLimit(_)) => vec![(true, "a body limit")],
-        Some(PolicySpec::ClientTraffic(_)) => {
+        Some(PolicySpec::ClientTraffic(policy)) => {
             let has = |role| fields.iter().any(|(_, field)| field.role == role);
             vec![
                 (
-                    has(FieldRole::Restriction),
+                    policy.requires_certificate(),
                     "the check of client certificates",
                 ),
                 (has(FieldRole::Safeguard), "the source of client addresses"),
