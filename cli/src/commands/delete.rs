@@ -123,13 +123,25 @@ impl Delete {
         let mut client = client.with_confirmations(self.unprotected.confirmations());
         // A route goes before its policy, and its requests must not fall to another in between.
         if keys.iter().any(|key| is_restriction(key.kind.as_str())) {
-            client = client.with_unprotected(OnUnprotected::Close);
+            client = client.with_unprotected(OnUnprotected::Review);
+        }
+        let mut of_deleted = self.unprotected.confirmations();
+        for key in keys.iter().filter(|key| is_restriction(key.kind.as_str())) {
+            of_deleted.insert(&key.name, None);
         }
         let wait = self.wait.prepare(&client).await;
         let mut revision = None;
         let mut missing = Vec::new();
         for key in &keys {
-            match self.delete(&client, key, terminal).await? {
+            let outcome = match self.delete(&client, key, terminal).await {
+                // What cannot be closed may lose only the policies that are deleted anyway.
+                Err(Failure::Client(error)) if error.status() == Some(409) => {
+                    let client = client.clone().with_confirmations(of_deleted.clone());
+                    self.delete(&client, key, terminal).await
+                }
+                outcome => outcome,
+            };
+            match outcome? {
                 DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
                 DeleteOutcome::NotFound(title) => missing.push(title),
             }
