@@ -80,6 +80,8 @@ struct Verdict<'a> {
     gateway_zones: BTreeSet<&'a str>,
     /// Whether a resource is anything but a policy that changes no proxy.
     has_effect: bool,
+    /// Whether it is a [`ConfinedChange`].
+    is_confined: bool,
     served_by: Vec<String>,
     /// Whether a zone or proxy is expected to respond.
     is_waiting: bool,
@@ -164,11 +166,13 @@ impl Change {
         for (scope, (_, write)) in scopes.iter().zip(&self.resources) {
             self.add_resource(&mut verdict, evidence, scope, *write, is_rerun);
         }
+        let confined = ConfinedChange::of(self, evidence);
+        verdict.is_confined = confined.is_some();
         let others = evidence.problems.iter().chain(derived);
         self.add_other_problems(
             &mut verdict,
             others.filter(|problem| may_be_caused(problem)),
-            ConfinedChange::of(self, evidence).as_ref(),
+            confined.as_ref(),
         );
         for zone in &zones {
             self.add_zone(&mut verdict, evidence, zone);

@@ -322,6 +322,10 @@ impl ResourceScope {
         if self.has_own_rejections() {
             return false;
         }
+        // Credentials are in route tables and secrets.
+        if self.key.kind.as_str() == "OpaqueSecret" && rejects_only_listeners(proxy) {
+            return false;
+        }
         // Kuma names a listener `GATEWAY:PROTOCOL:PORT`.
         let is_other_listener = |name: &String| {
             let port = name
@@ -471,4 +475,10 @@ fn matches(selectors: &[Selector], tags: &Tags) -> bool {
     selectors
         .iter()
         .any(|selector| match_rank(&selector.r#match, tags).is_some())
+}
+
+/// Returns whether a proxy has rejected listeners, and nothing else.
+pub(crate) fn rejects_only_listeners(proxy: &ReportedProxy) -> bool {
+    let mut rejections = proxy.rejections.iter();
+    !proxy.rejections.is_empty() && rejections.all(|rejection| rejection.type_url == LISTENER_TYPE)
 }

@@ -10,6 +10,7 @@ use super::{Change, Verdict};
 use crate::Evidence;
 use crate::evaluate::{Finding, sync_errors};
 use crate::evidence::{CONNECT_WAIT_MS, report_error};
+use crate::scope::rejects_only_listeners;
 
 impl Change {
     pub(super) fn add_zone(
@@ -121,7 +122,9 @@ impl Change {
         });
         let got_update = matches!(proxy.state, ProxyState::Pending | ProxyState::Rejected)
             && (is_selected || proxy.mesh().is_empty() || self.meshes.contains(proxy.mesh()))
-            && !was_stuck;
+            && !was_stuck
+            // Another namespace may have written at the same time.
+            && !(verdict.is_confined && proxy.state == ProxyState::Rejected && rejects_only_listeners(proxy));
         let mut problems = proxy_problems(zone, proxy, false);
         if !is_required && !got_update {
             if is_selected && proxy.r#type == ReportedProxyType::BuiltinGateway {

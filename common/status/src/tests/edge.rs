@@ -184,3 +184,20 @@ fn error_of_another_namespace_does_not_fail_a_wait() {
         assert_eq!(is_blamed, is_caused, "{route}: {status:?}");
     }
 }
+
+#[test]
+fn rejected_listener_does_not_fail_the_wait_for_a_key() {
+    let secret = parse("{type: OpaqueSecret, name: keys.bank, spec: {data: {}}}");
+    for (kind, is_done) in [
+        ("listener.v3.Listener", true),
+        ("route.v3.RouteConfiguration", false),
+    ] {
+        let mut proxy = gateway("edge", "b", ProxyState::Rejected);
+        proxy.rejections[0].type_url = format!("type.googleapis.com/envoy.config.{kind}");
+        let reports = Reports::new([east_with_proxy(proxy)]);
+        let written = vec![(reports.scope(&secret), WriteKind::Changed)];
+        let revision = secret.modified.revision.0;
+        let status = reports.propagation(&Change::new(revision, written, Some(&[]), false));
+        assert_eq!(status.done, is_done, "{kind}: {status:?}");
+    }
+}
