@@ -17,8 +17,11 @@ use torii_ir::edge::{
     Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule,
     LimitKey, MAX_AUTHORIZATION_SERVICES, Protection, SessionPersistence, SharedRateLimit,
 };
-use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
+use torii_ir::{
+    Category, DiagnosticLocation, Diagnostics, HttpPolicies, PathRewrite, Source, Sourced,
+};
 use torii_resource::edge::ZoneList;
+use torii_status_proto::status::v1::Severity;
 
 use super::client::{self, NO_ADDRESS};
 use super::{ListenerEdge, RulePolicies, cors, needs, report_not_applied};
@@ -42,6 +45,8 @@ pub(super) struct Combination {
     pub(super) plaintext_login: Option<Arc<ResolvedPolicy>>,
     /// The policies that have no effect although they are the most specific, each with the cause.
     refused: Vec<(Source, String)>,
+    /// Likewise for restrictions, whose authors rely on them.
+    unenforced: Vec<(Source, String)>,
 }
 
 /// A restriction that cannot be enforced.
@@ -174,6 +179,14 @@ impl Combination {
         for (policy, cause) in &self.refused {
             report_not_applied(policy, cause, table, report);
         }
+        for (policy, cause) in &self.unenforced {
+            let location = DiagnosticLocation {
+                xds_name: table,
+                resource: &policy.resource.key(),
+            };
+            let kind = (Category::NotApplied, Severity::Error);
+            report.note_in(kind, location, &*policy.field, cause);
+        }
     }
 
     /// Records the fields that lose to another policy without their author's consent. The status of a
@@ -187,7 +200,12 @@ impl Combination {
                     let cause = format!(
                         "has no effect, because {winner} applies and is not overridable: ask its owner to set overridable: true"
                     );
-                    self.refused.push((source, cause));
+                    let checks = lost.policy.check.as_ref().zip(lost.winner.check.as_ref());
+                    if checks.is_some_and(|(lost, kept)| lost.digest != kept.digest) {
+                        self.unenforced.push((source, cause));
+                    } else {
+                        self.refused.push((source, cause));
+                    }
                 }
                 Defeat::Irreconcilable => self.faults.push(Fault {
                     source,
