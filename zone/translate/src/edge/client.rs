@@ -164,6 +164,13 @@ impl ChainPolicies<'_> {
 
     /// Warns about the fields that win on one of the chain's `listeners`, and lose to those of another.
     fn report_shared_port(&mut self, listeners: &[&[AttachedPolicy]], port: u32) {
+        let has_address = |policies| merge(policies).settings.trusted_proxies.is_some();
+        if self.source("clientAddress").is_some() && !listeners.iter().copied().all(has_address) {
+            let cause = format!(
+                "also applies to the other listeners of port {port}, which share their connections: target them too, or give them another port"
+            );
+            self.warn("clientAddress", &cause);
+        }
         if self.merged.lost.is_empty() {
             return;
         }
