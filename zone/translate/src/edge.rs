@@ -14,6 +14,7 @@ pub(crate) mod kuma;
 pub(crate) mod needs;
 mod path_index;
 pub(crate) mod precedence;
+mod unused;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -158,6 +159,7 @@ impl ListenerEdge {
     ) -> Vec<AttachedPolicy> {
         let mut rules = BTreeMap::new();
         let mut needed = Vec::new();
+        let mut forwarding = unused::ForwardingPolicies::default();
         for route in matches {
             let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
                 let of_rule = policies_of(route.id.rule);
@@ -183,6 +185,7 @@ impl ListenerEdge {
                     combination.report(table, report);
                 }
                 let rule = apply(combination, route, shared.secure, &is_grpc, table, report);
+                forwarding.add(&of_rule.added, &rule.action);
                 if combination.policies.body_limit.is_some() && rule.policies.body_limit.is_none() {
                     let added = of_rule.added.iter().map(|attached| &attached.policy);
                     for limit in added.filter(|policy| policy.kind == "BodyLimitPolicy") {
@@ -195,6 +198,7 @@ impl ListenerEdge {
             route.rule = rule.clone();
             route.rewrite = rewrite.clone().or_else(|| route.rewrite.take());
         }
+        forwarding.report(table, report);
         needed
     }
 }
