@@ -15,10 +15,17 @@ HOSTS = ("shop.example.com", "www.example.com", "blog.example.com", "other.test"
 # The port of each listener in the first slot.
 LISTENERS = {"http": 8000, "https": 8400}
 BACKENDS = ("nginx", "express")
-PATHS = ("/", "/page", "/page.php", "/page.json", "/admin", "/admin/users", "/admin/users.php", "/admin/users.json", "/admin/help", "/admin/help/faq", "/old", "/old/admin", "/old/users.php", "/shop/users.php")
-# Express reads the first three as the path beside them, and nginx the others.
+PATHS = (
+    *("/", "/page", "/page.php", "/page.json", "/old", "/old/admin", "/old/users.php", "/old/users.json", "/shop/users.php"),
+    *("/admin", "/admin/users", "/admin/users.php", "/admin/users.json"),
+    *("/admin/help", "/admin/help/faq", "/admin/help/faq.php", "/admin/help/faq.json"),
+)
+# Express reads the first six as the path beside them, and nginx the others.
 SPELLINGS = {
     "/Admin": "/admin",
+    "/Admin/help": "/admin/help",
+    "/page.PHP": "/page.php",
+    "/page.JSON": "/page.json",
     "/ADMIN/users.php": "/admin/users.php",
     "/admin/users/": "/admin/users",
     "//admin/users": "/admin/users",
@@ -157,6 +164,8 @@ def openings(rules, deliveries):
     rule, and whether that rule matches the request. `deliveries` has the rule of each request, the path that the backend
     received, and the page that it served."""
     by_name = {rule.name: rule for rule in rules}
+    served = {(by_name[name], request.host, request.listener, request.path) for request, (name, _, _) in deliveries.items()}
+    is_open = functools.cache(lambda protected, path: is_open_on_purpose(protected, path, served))
     for (request, (name, received, page)), protected in itertools.product(deliveries.items(), rules):
         rule = by_name[name]
         if not protected.level or request.level == protected.level or rule.service != protected.service:
@@ -169,16 +178,16 @@ def openings(rules, deliveries):
         is_matched = protected.serves(request.host, request.listener) and any(map(protected.matches_path, sent))
         if is_matched and not rule.paths() < protected.paths():
             yield request, protected, True
-        elif not all(is_open_on_purpose(protected, reading, tuple(rules)) for reading in readings):
+        elif not all(is_open(protected, reading) for reading in readings):
             yield request, protected, False
 
 
-@functools.cache
-def is_open_on_purpose(protected, path, rules):
-    """Returns whether a rule with a narrower path serves `path` of the backend beside the protected one."""
-    for rule, host, listener in itertools.product(rules, HOSTS, LISTENERS):
-        is_beside = rule.serves(host, listener) and protected.serves(host, listener)
-        if is_beside and rule.service == protected.service and rule.level != protected.level and rule.paths() < protected.paths():
-            if any(path == protected.rewritten(sent) == rule.rewritten(sent) for sent in filter(rule.matches_path, [path, *PATHS])):
+def is_open_on_purpose(protected, path, served):
+    """Returns whether a rule with a narrower path has served `path` of the backend beside the protected one."""
+    for rule, host, listener, sent in served:
+        is_beside = protected.serves(host, listener) and rule.service == protected.service and rule.level != protected.level
+        if is_beside and rule.paths() < protected.paths() and protected.rewritten(sent) == rule.rewritten(sent):
+            # A page can also be below the probes, such as /admin/admin.
+            if path == rule.rewritten(sent) or path not in PATHS and rule.sends(path):
                 return True
     return False
