@@ -134,7 +134,10 @@ impl<'a> Search<'a> {
             // The ports differ if one gateway replaces another.
             shared.port.clone_from(&entry.requests.port);
             for other in self.preceding(index, entry, &shared, both, &proxy_tags)? {
-                if !(is_earlier && self.leaves_protected(entry, other)?) {
+                // A zone may have put `entry` before both, for the sake of `now`.
+                let is_passed = is_for_other_backends(entry, other)
+                    && entry.rule.backends.may_share(&now.rule.backends.all);
+                if !(is_earlier && (is_passed || self.leaves_protected(entry, other)?)) {
                     taken.push(&other.requests.matcher.path);
                 }
             }
@@ -181,7 +184,7 @@ impl<'a> Search<'a> {
         let both = [&old.requests.matcher; 2];
         let mut taken = Vec::new();
         for other in self.preceding(self.before, old, &old.requests, both, &old.proxy_tags)? {
-            if !self.leaves_protected(old, other)? {
+            if !is_for_other_backends(old, other) && !self.leaves_protected(old, other)? {
                 taken.push(&other.requests.matcher.path);
             }
         }
@@ -226,6 +229,12 @@ impl<'a> Search<'a> {
         self.spend(steps)?;
         Ok(found)
     }
+}
+
+/// Returns whether `other` outranks `entry`, and sends nothing to its backends.
+fn is_for_other_backends(entry: &RouteMatch, other: &RouteMatch) -> bool {
+    other.is_more_specific_than(&entry.requests)
+        && !entry.rule.backends.may_share(&other.rule.backends.all)
 }
 
 fn is_merged(entry: &RouteMatch, other: &RouteMatch) -> bool {

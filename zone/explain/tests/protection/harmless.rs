@@ -215,3 +215,15 @@ fn new_hostname_with_its_own_backend_is_no_loss() {
     assert_eq!(causes(&zone.clone().write(&successor)), [Takeover]);
     assert_eq!(causes(&zone.write(&status)), []);
 }
+
+#[test]
+fn route_to_another_backend_does_not_hide_a_loss() {
+    let backends = json!([{"name": "status", "port": 80}]);
+    for change in ["route admin * /admn", "-route admin"] {
+        let mut zone = Zone::new("HTTPRoute");
+        zone.write("route app a.com /; route admin * /admin; policy staff admin");
+        zone.write(&route("wild", &["*.com"], json!({"backendRefs": backends})));
+        zone.expect("a.com/admin 403");
+        assert_eq!(causes(&zone.write(change)), [Takeover], "{change}");
+    }
+}
