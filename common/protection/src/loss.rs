@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use torii_resource::ResourceKey;
-use torii_resource::edge::{BackendName, MatchKind, Requests};
+use torii_resource::edge::{BackendName, MatchKind, Requests, RetainedMatch};
 use torii_resource::hostname::covers;
 use torii_resource::http_match::PathMatch;
 
@@ -311,13 +311,17 @@ impl Search<'_> {
         })
     }
 
-    /// Reports the more specific matches that newly serve some of the requests which `policy` keeps `closed`.
+    /// Reports the more specific matches that newly serve some of the requests which `policy` retains.
+    /// Unless they are `is_held`, only those count from which a zone would have kept the requests.
     pub(crate) fn find_reopened(
         &self,
-        closed: &Requests,
+        retained: &RetainedMatch,
+        is_held: bool,
         policy: &Restriction,
         losses: &mut BTreeSet<Loss>,
     ) -> Result<(), TooComplex> {
+        let closed = &retained.requests;
+        let shares_backend = |entry: &RouteMatch| entry.rule.backends.may_share(&retained.backends);
         let is_ahead =
             |entry: &RouteMatch| !entry.rule.answers_itself && entry.is_more_specific_than(closed);
         for new in self.overlapping(self.after, closed, true)? {
@@ -326,7 +330,17 @@ impl Search<'_> {
             {
                 continue;
             }
-            let Some(shared) = self.taken(closed, None, new)? else {
+            let is_reopening = if shares_backend(new) {
+                is_held || !self.is_narrower(&new.requests, closed)?
+            } else {
+                // With the same path, it may be the successor of the match.
+                is_held && new.requests.matcher.path == closed.matcher.path
+            };
+            if !is_reopening {
+                continue;
+            }
+            let kept = self.kept_paths(closed, policy, new)?;
+            let Some(shared) = self.taken_except(closed, None, new, kept)? else {
                 continue;
             };
             let matcher = &new.requests.matcher;
@@ -335,6 +349,7 @@ impl Search<'_> {
                 .into_iter()
                 .any(|old| {
                     is_ahead(old)
+                        && (shares_backend(old) || !shares_backend(new))
                         && self.before.serves(old, &shared.requests.hostname)
                         && covers_path(&old.requests.matcher.path, &matcher.path)
                         && implies_conditions([matcher; 2], &old.requests.matcher)

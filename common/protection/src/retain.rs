@@ -332,11 +332,10 @@ impl<'a> Search<'a> {
             !is_released && (lacks_target || is_current && !entry.awaits_target)
         });
         for entry in &candidates {
-            if entry.requests.kind != MatchKind::Listener
-                && (entry.closed_on.is_some() || lacks_target)
-            {
+            if entry.requests.kind != MatchKind::Listener {
+                let is_held = entry.closed_on.is_some() || lacks_target;
                 decision.is_incomplete |= self
-                    .find_reopened(&entry.requests, policy, &mut decision.losses)
+                    .find_reopened(entry, is_held, policy, &mut decision.losses)
                     .is_err();
             }
         }

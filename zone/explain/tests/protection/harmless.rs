@@ -227,3 +227,20 @@ fn route_to_another_backend_does_not_hide_a_loss() {
         assert_eq!(causes(&zone.write(change)), [Takeover], "{change}");
     }
 }
+
+#[test]
+fn route_with_precedence_does_not_get_a_path_that_was_just_protected() {
+    let backends = json!([{"name": "status", "port": 80}]);
+    let elsewhere = route("app", &["a.com"], json!({"backendRefs": backends}));
+    for first in ["route blog a.com /blog", &elsewhere] {
+        for mistake in ["route admin * /admn", "-route admin"] {
+            let mut zone = Zone::new("HTTPRoute");
+            zone.write(&format!(
+                "route admin * /admin; policy staff admin; {first}"
+            ));
+            assert_eq!(causes(&zone.write(mistake)), [], "{first} {mistake}");
+            let losses = causes(&zone.write("route app a.com /"));
+            assert_eq!(losses, [Takeover], "{first} {mistake}");
+        }
+    }
+}
