@@ -8,7 +8,7 @@ use torii_resource::http_match::PathMatch;
 use crate::example::Sample;
 use crate::index::ProtectionIndex;
 use crate::loss::{has_policy, matches_of, missing_checks};
-use crate::overlap::{implies_conditions, is_narrower};
+use crate::overlap::{implies_conditions, is_narrower, is_within};
 use crate::policy::Restriction;
 use crate::route::RouteMatch;
 use crate::search::{Search, TooComplex};
@@ -64,11 +64,22 @@ impl<'a> Search<'a> {
         {
             return Ok(None);
         }
-        // A narrower route may check its requests in its own way, as it could with precedence.
-        if missing_checks(policy, &applied).is_empty()
-            && self.is_narrower(&other.requests, requests)?
-        {
-            return Ok(None);
+        // A narrower route may check its requests in its own way, as it could with precedence. Where two
+        // paths with different credentials only overlap, a zone answered 500.
+        let mut of_route = applied;
+        of_route.retain(|check| !has_policy(self.after, &other.listener, check));
+        if missing_checks(policy, &of_route).is_empty() {
+            let mut steps = 0;
+            let is_replaced = is_within(
+                &requests.matcher.path,
+                &other.requests.matcher.path,
+                &mut steps,
+            );
+            self.spend(steps)?;
+            let is_exclusive = policy.key().kind.as_str() == "AuthenticationPolicy";
+            if !is_replaced && (is_exclusive || self.is_narrower(&other.requests, requests)?) {
+                return Ok(None);
+            }
         }
         let kept = self.kept_paths(requests, policy, other)?;
         self.taken_except(requests, None, other, kept)

@@ -194,14 +194,16 @@ fn protected_match_may_change_while_a_zone_keeps_its_requests() {
 
 #[test]
 fn rule_loses_nothing_that_a_zone_kept_from_it() {
-    let customers = "{type: AuthorizationPolicy, name: customers.ns, spec: {targetRefs: [{kind: HTTPRoute, name: app}], sourceIPs: {deny: [192.0.2.0/24]}}}";
+    let keys = |name: &str| {
+        format!(
+            "{{type: AuthenticationPolicy, name: {name}.ns, spec: {{targetRefs: [{{kind: HTTPRoute, name: {name}}}], apiKey: {{secretRef: {{name: {name}}}}}}}}}"
+        )
+    };
     for first in ["a.com /", r"* ~.*\.json"] {
         let mut zone = Zone::new("HTTPRoute");
-        zone.write(&format!(
-            "route admin * /admin; policy staff admin; route app {first}; {customers}"
-        ));
+        zone.write(&format!("route admin * /admin; route app {first}"));
+        zone.write(&format!("{}; {}", keys("admin"), keys("app")));
         assert_eq!(causes(&zone.write("route app * /")), [], "{first}");
-        zone.expect("a.com/admin/x.json 403");
     }
 }
 
