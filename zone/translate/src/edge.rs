@@ -262,16 +262,15 @@ fn apply(
             first.source.resource, first.message
         );
         let protection = Arc::make_mut(rule.protection.get_or_insert_default());
-        protection.withheld_clusters = rule.action.clusters().cloned().collect();
         // The filter may have been meant to deny.
         protection.is_closed |= combination
             .faults
             .iter()
             .any(|fault| fault.source.resource.kind == "HTTPRouteFilter");
-        rule.action = Action::Fail(ir::FailedRule {
+        rule.replace_action(Action::Fail(ir::FailedRule {
             status: 500,
             reason,
-        });
+        }));
         faults.for_each(|fault| fault.report(&route.source, table, report));
         return Arc::new(rule);
     }
@@ -284,10 +283,9 @@ fn apply(
             report_not_applied(&policy.source, &cause, table, report);
         }
     }
-    rule.action = combination
-        .response
-        .clone()
-        .map_or(rule.action, Action::Respond);
+    if let Some(response) = &combination.response {
+        rule.replace_action(Action::Respond(response.clone()));
+    }
     // The messages of a stream would add up to one body.
     if is_grpc && rule.policies.body_limit.is_some() {
         Arc::make_mut(&mut rule.policies).body_limit = None;

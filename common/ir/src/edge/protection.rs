@@ -14,7 +14,7 @@ pub struct Protection {
     pub checks: Vec<Arc<AccessCheck>>,
     /// Those of policies that reach the rule, and that exempt it or let another policy override them.
     pub waived: Vec<Arc<AccessCheck>>,
-    /// The clusters that the rule would forward to, if it fails because of a policy.
+    /// The clusters that the rule would forward to, if it answers itself because of a policy.
     pub withheld_clusters: Vec<Arc<str>>,
     /// Whether it fails in place of a restriction whose backends or effect are not known.
     pub is_closed: bool,
@@ -69,6 +69,14 @@ impl RuleName {
 }
 
 impl crate::Rule {
+    /// Makes the rule answer itself. Its checks still keep its requests from other ways to its backends.
+    pub fn replace_action(&mut self, action: crate::Action) {
+        if let Some(protection) = &mut self.protection {
+            Arc::make_mut(protection).withheld_clusters = self.action.clusters().cloned().collect();
+        }
+        self.action = action;
+    }
+
     /// Returns a rule that answers 500, and has no policies or backends.
     pub fn failing(reason: String) -> Self {
         Self {

@@ -317,3 +317,15 @@ fn other_namespace_neither_lifts_a_guard_nor_suffers_from_it() {
     zone.write(&guest("PathPrefix", "/guest"));
     zone.expect("a.com/guest/a%2Fb 200, a.com/a%2Fb 400");
 }
+
+#[test]
+fn protected_route_that_is_taken_offline_keeps_its_requests() {
+    let offline = "{type: HTTPRouteFilter, name: offline.ns, spec: {targetRefs: [{kind: HTTPRoute, name: admin}], directResponse: {statusCode: 503}}}";
+    let documents = [
+        "route app a.com /",
+        "route admin * /admin",
+        "policy staff admin",
+        offline,
+    ];
+    expect_in_any_order("HTTPRoute", &documents, "a.com/admin 403, a.com/ 200");
+}
