@@ -190,7 +190,7 @@ impl GatewayResolver {
     }
 
     /// Recomputes what the changes since the last call affect, including changes to the results of
-    /// `mesh` and `origin`.
+    /// `mesh`. A change to a result of `origin` needs [`Self::recheck_origin`].
     pub fn flush(
         &mut self,
         mesh: MeshServiceLookup<'_>,

@@ -250,6 +250,7 @@ impl Index {
             ];
             egress_inputs_changed |= !handled_separately.contains(&key.kind.as_str())
                 && self.egress_inputs.put(&key, resource.as_ref());
+            self.gateway_api.recheck_origin(&key);
             self.apply_change(&key, resource.as_deref(), &mut affected);
         }
         for mesh in self.meshes.values_mut() {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::{OrdMap, OrdSet};
 use torii_resource::ResourceKey;
 use torii_resource::edge::EdgeTarget;
 use torii_resource::gateway_api::{self as api, BackendRef, MeshBackend, NamespacedName};
@@ -20,11 +21,13 @@ pub type KumaOriginLookup<'a> = &'a dyn Fn(&ResourceKey) -> Option<bool>;
 /// The policies that have Kuma targets.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KumaAttachments {
-    policies: BTreeSet<ResourceKey>,
+    policies: OrdSet<ResourceKey>,
     /// Whether each of their existing targets is global.
-    origins: BTreeMap<ResourceKey, bool>,
+    origins: OrdMap<ResourceKey, bool>,
+    /// The targets that were written since the last flush.
+    written: BTreeSet<ResourceKey>,
     /// What their authorization services resolve to, by mesh and policy.
-    services: BTreeMap<(String, ResourceKey), Result<BackendTarget, Arc<str>>>,
+    services: OrdMap<(String, ResourceKey), Result<BackendTarget, Arc<str>>>,
     pub(super) by_mesh: BTreeMap<Arc<str>, Arc<MeshEdgePolicies>>,
     /// Whether a policy or an ACMECertificate has changed.
     pub(super) is_dirty: bool,
@@ -32,11 +35,12 @@ pub(super) struct KumaAttachments {
 
 impl KumaAttachments {
     pub(super) fn put(&mut self, key: &ResourceKey, policy: Option<&CheckedEdgePolicy>) {
-        self.is_dirty |= self.policies.remove(key);
+        self.is_dirty |= self.policies.remove(key).is_some();
         if policy.is_some_and(|policy| {
             kuma_targets(policy).next().is_some() || !policy.closed.is_empty()
         }) {
-            self.is_dirty |= self.policies.insert(key.clone());
+            self.policies.insert(key.clone());
+            self.is_dirty = true;
         }
     }
 
@@ -76,13 +80,38 @@ impl GatewayResolver {
         certificate.is_some_and(|found| found.spec.as_ref().is_ok_and(|spec| spec.mesh.is_some()))
     }
 
-    /// Returns the meshes whose policies changed. Each call looks up the targets and services of the
-    /// policies that have Kuma targets.
+    /// Makes the next [`Self::flush`] look up the origin of a resource of Kuma that was written or deleted.
+    pub fn recheck_origin(&mut self, key: &ResourceKey) {
+        if self.edge.keys_for(key).next().is_some() {
+            self.kuma.written.insert(key.clone());
+        }
+    }
+
+    /// Returns whether a policy has changed, one of its targets has come or gone, or its service is another.
+    fn is_kuma_stale(&mut self, mesh: MeshServiceLookup<'_>, origin: KumaOriginLookup<'_>) -> bool {
+        let mut is_stale = std::mem::take(&mut self.kuma.is_dirty);
+        for key in std::mem::take(&mut self.kuma.written) {
+            is_stale |= origin(&key) != self.kuma.origins.get(&key).copied();
+        }
+        for ((name, key), known) in &self.kuma.services {
+            if let Some(policy) = self.edge.get(key)
+                && let Some(service) = policy.resolved.service()
+            {
+                is_stale |= find_service(policy, service, name, mesh) != *known;
+            }
+        }
+        is_stale
+    }
+
+    /// Returns the meshes whose policies changed.
     pub(super) fn update_kuma(
         &mut self,
         mesh: MeshServiceLookup<'_>,
         origin: KumaOriginLookup<'_>,
     ) -> Vec<Arc<str>> {
+        if !self.is_kuma_stale(mesh, origin) {
+            return Vec::new();
+        }
         let policies: Vec<_> = self
             .kuma
             .policies
@@ -104,12 +133,8 @@ impl GatewayResolver {
                 Some(((target.key.mesh.clone(), policy.meta.key.clone()), found))
             })
             .collect();
-        if !std::mem::take(&mut self.kuma.is_dirty)
-            && (&origins, &services) == (&self.kuma.origins, &self.kuma.services)
-        {
-            return Vec::new();
-        }
-        (self.kuma.origins, self.kuma.services) = (origins, services);
+        self.kuma.origins = origins;
+        self.kuma.services = services;
         self.dirty_statuses
             .extend(self.kuma.policies.iter().cloned());
 
