@@ -1,5 +1,8 @@
 //! Status names each other way to a protected backend and path (decision 058).
 
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use torii_translate::ZoneBypasses;
 
@@ -231,4 +234,36 @@ fn copy_of_a_match_does_not_protect_the_expression_of_another_rule() {
         r"route admin * /admin; policy staff admin; route php a.com ~.*\.php; route app b.com /",
     );
     assert_eq!(zone.problems(), [""; 0]);
+}
+
+/// [`Zone::problems`] compares the two.
+#[test]
+fn warnings_after_changes_equal_those_from_scratch() {
+    let paths = [
+        "/", "/a", "/a/b", "/a/b/c", "/a-b", "=/a", "/z", "~/a/.*x", "~.*y",
+    ];
+    let mut warnings = 0;
+    for seed in 0..20 {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let mut zone = Zone::new("HTTPRoute");
+        zone.is_confirmed = true;
+        for _ in 0..25 {
+            let name = ["p", "q", "r", "s", "t"].choose(&mut random).unwrap();
+            let host = ["a.com", "b.com", "c.com"].choose(&mut random).unwrap();
+            let path = paths.choose(&mut random).unwrap();
+            let steps = [
+                format!("route {name} {host} {path}"),
+                format!("route {name} {host} {path}; policy {name} {name}"),
+                format!("route {name} {host} {path}; -policy {name}"),
+                format!("-route {name}; -policy {name}"),
+            ];
+            zone.write(steps.choose(&mut random).unwrap());
+            let problems = zone.problems();
+            warnings += problems
+                .iter()
+                .filter(|line| line.contains("is bypassed"))
+                .count();
+        }
+    }
+    assert!(warnings > 100, "{warnings}");
 }

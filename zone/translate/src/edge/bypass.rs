@@ -1,24 +1,27 @@
 //! Warns about the ways to a protected backend and path that lack its check: another listener, another
 //! hostname, a rewrite, or another gateway (decision 058).
 //!
-//! A change compares the routes of the backends that its hosts have. It compares nothing while all routes of
-//! the gateway have the same checks.
+//! A change compares the protected paths that overlap a path of its hosts at the same backend. It compares
+//! nothing while all routes of the gateway have the same checks.
 
 mod gateways;
+mod index;
+mod paths;
 pub(crate) mod streams;
 mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use imbl::{OrdMap, OrdSet};
 use torii_ir::name::service_of_cluster;
 use torii_ir::{self as ir, Diagnostics};
 
 use crate::diagnostics::CachedDiagnostics;
 pub use gateways::{GatewayWays, ZoneBypasses};
-use ways::Way;
+use index::{Deliveries, Delivery};
+use ways::{Finding, Way};
 
 /// The name of a route table, and the domain of one of its hosts.
 type HostKey = (Arc<str>, Arc<str>);
@@ -39,11 +42,23 @@ pub(crate) struct Bypasses {
     tables: BTreeMap<Arc<str>, TableHosts>,
     /// How many hosts have each.
     check_sets: OrdMap<CheckSet, usize>,
-    /// The hosts that send requests to each backend. `None` while all routes have the same checks.
-    by_backend: Option<OrdMap<Arc<str>, OrdSet<HostKey>>>,
+    /// `None` while all routes have the same checks.
+    index: Option<DeliveryIndex>,
+    /// By backend, and by the start of the protected paths. No entry is empty.
+    findings: OrdMap<Arc<str>, OrdMap<Arc<str>, Vec<Finding>>>,
     /// By backend.
     warnings: CachedDiagnostics<Arc<str>>,
 }
+
+#[derive(Clone, Debug, Default)]
+struct DeliveryIndex {
+    all: Deliveries,
+    /// Those of the routes that have a check.
+    protected: Deliveries,
+}
+
+/// The starts of some paths, by backend.
+type Starts = BTreeMap<Arc<str>, BTreeSet<Arc<str>>>;
 
 /// The digests of the checks that a route makes or is freed from.
 type CheckSet = BTreeSet<[u8; 32]>;
@@ -78,15 +93,18 @@ impl Bypasses {
             }
         }
         if self.check_sets.len() < 2 {
-            self.by_backend = None;
+            self.index = None;
+            self.findings.clear();
             self.warnings.clear();
             return;
         }
-        if self.by_backend.is_none() {
+        if self.index.is_none() {
             changes = host_changes(&BTreeMap::new(), &self.tables);
         }
-        let backends = self.index(&changes);
-        self.compare(&backends);
+        let mut index = self.index.take().unwrap_or_default();
+        let changed = index.update(&changes);
+        self.compare(&index, changed);
+        self.index = Some(index);
         self.warnings.report(report);
     }
 
@@ -95,67 +113,83 @@ impl Bypasses {
         &self.tables
     }
 
-    /// Updates `by_backend`, and returns the backends of the changed hosts.
-    fn index<'a>(&mut self, changes: &'a [HostChange]) -> BTreeSet<&'a str> {
-        let by_backend = self.by_backend.get_or_insert_default();
-        let mut versions: BTreeMap<&HostKey, [BTreeSet<&str>; 2]> = BTreeMap::new();
-        for change in changes {
-            let routes = change.host.routes.iter();
-            let backends = routes.flat_map(|route| backends(route)).collect();
-            versions.entry(&change.key).or_default()[usize::from(change.is_added)] = backends;
+    /// Replaces the findings about the protected paths that overlap the `changed` ones.
+    fn compare(&mut self, index: &DeliveryIndex, mut changed: Starts) {
+        let mut hosts = BTreeSet::new();
+        let mut protected = Starts::new();
+        for (backend, starts) in &changed {
+            let near = index.protected.near(backend, starts);
+            let starts = near.iter().map(|each| each.start.clone()).collect();
+            let all = index.all.near(backend, &starts);
+            hosts.extend(all.into_iter().map(|each| &each.host));
+            protected.insert(backend.clone(), starts);
         }
-        let mut all = BTreeSet::new();
-        for (key, [before, after]) in versions {
-            for &backend in before.difference(&after) {
-                if let Some(hosts) = by_backend.get_mut(backend) {
-                    hosts.remove(key);
-                    if hosts.is_empty() {
-                        by_backend.remove(backend);
-                    }
-                }
-            }
-            for &backend in after.difference(&before) {
-                by_backend
-                    .entry(backend.into())
-                    .or_default()
-                    .insert(key.clone());
-            }
-            all.extend(before.union(&after));
-        }
-        all
-    }
-
-    /// Replaces the warnings about these backends.
-    fn compare(&mut self, backends: &BTreeSet<&str>) {
+        // Whole hosts are read, because the routes before a way decide which requests it gets.
         let mut ways: BTreeMap<&str, Vec<Way<'_>>> = BTreeMap::new();
-        let mut keys = BTreeSet::new();
-        for &backend in backends {
-            ways.insert(backend, Vec::new());
-            let hosts = self.by_backend.as_ref().and_then(|all| all.get(backend));
-            keys.extend(hosts.into_iter().flatten());
-        }
-        for (name, domain) in keys {
+        for (name, domain) in hosts {
             let table = &self.tables[name];
             let Some(host) = table.hosts.iter().find_map(|hosts| hosts.get(domain)) else {
                 continue;
             };
             for (position, route) in host.routes.iter().enumerate() {
-                for backend in self::backends(route) {
-                    if let Some(list) = ways.get_mut(backend) {
-                        list.push(Way {
-                            gateway: table.gateway.as_deref(),
-                            table: name,
-                            port: table.port,
-                            host,
-                            position,
-                        });
-                    }
+                for backend in backends(route).filter(|name| protected.contains_key(*name)) {
+                    ways.entry(backend).or_default().push(Way {
+                        gateway: table.gateway.as_deref(),
+                        table: name,
+                        port: table.port,
+                        host,
+                        position,
+                    });
                 }
             }
         }
-        for (backend, ways) in ways {
-            self.warnings.set(backend.into(), ways::compare(&ways));
+        for (backend, starts) in protected {
+            let ways = ways.remove(&*backend).unwrap_or_default();
+            let found = ways::compare(&ways, &starts);
+            let mut all = self.findings.remove(&backend).unwrap_or_default();
+            // A changed path may have lost its protection.
+            let stale = changed.remove(&backend).unwrap_or_default();
+            for start in stale.iter().chain(&starts) {
+                all.remove(start);
+            }
+            all.extend(found);
+            let warnings = ways::warnings(all.values().flatten());
+            self.warnings.set(backend.clone(), warnings);
+            if !all.is_empty() {
+                self.findings.insert(backend, all);
+            }
         }
+    }
+}
+
+impl DeliveryIndex {
+    /// Returns the paths of both versions of the changed hosts.
+    fn update(&mut self, changes: &[HostChange]) -> Starts {
+        // Before and after.
+        let mut all: [BTreeSet<Delivery>; 2] = Default::default();
+        let mut protected = all.clone();
+        let mut changed = Starts::new();
+        for change in changes {
+            let version = usize::from(change.is_added);
+            for route in &change.host.routes {
+                for backend in backends(route) {
+                    let delivery = Delivery {
+                        backend: backend.into(),
+                        start: paths::start_of(route).into(),
+                        host: change.key.clone(),
+                    };
+                    let starts = changed.entry(delivery.backend.clone()).or_default();
+                    starts.insert(delivery.start.clone());
+                    if !route.checks().is_empty() {
+                        protected[version].insert(delivery.clone());
+                    }
+                    all[version].insert(delivery);
+                }
+            }
+        }
+        self.all.update(&all[0], &all[1]);
+        self.protected.update(&protected[0], &protected[1]);
+        changed
     }
 }
 

@@ -41,7 +41,8 @@ impl PathIndex {
     }
 }
 
-fn key(path: &PathMatch) -> String {
+/// Returns the segments with which all matching paths start, in lowercase and with a `/` after each.
+pub(super) fn key(path: &PathMatch) -> String {
     let mut key = common_segments(path);
     key.make_ascii_lowercase();
     key

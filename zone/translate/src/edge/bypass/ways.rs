@@ -3,26 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use regex_syntax::escape;
-use regex_syntax::hir::Look;
 use torii_ir::edge::AccessCheck;
 use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, HttpMatch, PathMatch, PathRewrite, Route,
 };
 use torii_protection::overlap::{
-    covers_path, has_path, has_rewritten_path, implies_conditions, is_narrower, is_within,
-    may_overlap, may_share_path,
+    has_path, has_rewritten_path, implies_conditions, is_narrower, is_within, may_overlap,
+    may_share_path,
 };
 
 use super::backends;
-use crate::edge::path_index::PathIndex;
+use super::paths::{in_lowercase, is_ambiguous, received, rewritten};
+use crate::edge::path_index::{self, PathIndex};
 use crate::edge::precedence::path_condition;
 
 /// How many ways are listed for one check and backend.
 const MAX_LISTED: usize = 3;
-/// The work for one backend, in the steps of `torii_protection`.
+/// The work for the protected paths of a backend that start alike, in the steps of `torii_protection`.
 const MAX_STEPS: usize = 1_000_000;
-const ALL_PATHS: PathMatch = PathMatch::Prefix(String::new());
 
 /// One route of one host.
 #[derive(Clone, Copy)]
@@ -42,58 +40,6 @@ impl<'a> Way<'a> {
 
     fn host_key(self) -> (&'a str, &'a str) {
         (self.table, &self.host.domain)
-    }
-
-    /// Returns the conditions that the requests meet when the backend receives them.
-    fn received(self) -> HttpMatch {
-        let route = self.route();
-        let path = match &route.rewrite {
-            Some(PathRewrite::Regex {
-                pattern,
-                substitution,
-            }) => after_substitution(&route.matcher.path, pattern, substitution),
-            _ => self.rewritten(&route.matcher.path),
-        };
-        HttpMatch {
-            path: path.map_or(ALL_PATHS, in_lowercase),
-            ..route.matcher.clone()
-        }
-    }
-
-    /// Returns what the route makes of those of its paths that match `path`, or `None` if that is not known.
-    fn rewritten(self, path: &PathMatch) -> Option<PathMatch> {
-        let route = self.route();
-        let matched = &route.matcher.path;
-        let path = if covers_path(path, matched) {
-            matched
-        } else {
-            path
-        };
-        match (&route.rewrite, matched) {
-            (None, _) => Some(path.clone()),
-            (Some(PathRewrite::Prefix(text) | PathRewrite::Full(text)), _)
-                if is_ambiguous(text) =>
-            {
-                None
-            }
-            (Some(PathRewrite::Prefix(replacement)), PathMatch::Prefix(prefix)) => {
-                let replace =
-                    |path: &str| Some(format!("{replacement}{}", path.strip_prefix(prefix)?));
-                match path {
-                    PathMatch::Exact(text) if covers_path(matched, path) => {
-                        replace(text).map(PathMatch::Exact)
-                    }
-                    PathMatch::Prefix(text) if covers_path(matched, path) => {
-                        replace(text).map(PathMatch::Prefix)
-                    }
-                    _ => None,
-                }
-            }
-            (Some(PathRewrite::Prefix(whole) | PathRewrite::Full(whole)), _) => {
-                (path == matched && !whole.is_empty()).then(|| PathMatch::Exact(whole.clone()))
-            }
-            (Some(PathRewrite::Regex { .. }), _) => None,
-        }
     }
 
     /// Returns `false` if earlier expressions take all requests that the route would rewrite to such paths.
@@ -137,7 +83,7 @@ impl<'a> Way<'a> {
         if !implies_conditions(both, &earlier.matcher) {
             return None;
         }
-        self.rewritten(&earlier.matcher.path).map(in_lowercase)
+        rewritten(self.route(), &earlier.matcher.path).map(in_lowercase)
     }
 
     fn earlier(self) -> &'a [Arc<Route>] {
@@ -179,48 +125,6 @@ impl<'a> Way<'a> {
     }
 }
 
-/// Backends may ignore the letter case, so all paths are compared in one.
-fn in_lowercase(path: PathMatch) -> PathMatch {
-    match path {
-        PathMatch::Exact(text) => PathMatch::Exact(text.to_ascii_lowercase()),
-        PathMatch::Prefix(text) => PathMatch::Prefix(text.to_ascii_lowercase()),
-        PathMatch::Regex(pattern) if pattern.bytes().any(|byte| byte.is_ascii_uppercase()) => {
-            PathMatch::Regex(format!("(?i){pattern}"))
-        }
-        PathMatch::Regex(_) => path,
-    }
-}
-
-/// Returns whether a backend could read the result of a rewrite as another path. Envoy does not normalize it.
-fn is_ambiguous(text: &str) -> bool {
-    let mut segments = text.split('/');
-    text.contains(['%', ';', '\\'])
-        || text.contains("//")
-        || segments.any(|segment| matches!(segment, "." | ".."))
-}
-
-/// Returns at least the paths that a backend gets for a match whose start is replaced, or `None` if any is possible.
-fn after_substitution(path: &PathMatch, pattern: &str, substitution: &str) -> Option<PathMatch> {
-    let syntax = regex_syntax::parse(pattern).ok()?;
-    let start = substitution.split('\\').next()?;
-    if !syntax.properties().look_set_prefix().contains(Look::Start) || is_ambiguous(start) {
-        return None;
-    }
-    // A group that starts within a segment could give the result a `..`.
-    let before_group = pattern.split('(').next()?;
-    if start != substitution && start.ends_with(['/', '.']) && !before_group.ends_with('/') {
-        return None;
-    }
-    // A path that the pattern misses stays as it is.
-    let unchanged = match path {
-        PathMatch::Exact(text) => escape(text),
-        PathMatch::Prefix(text) => format!("{}(?:/.*)?", escape(text)),
-        PathMatch::Regex(matched) => matched.clone(),
-    };
-    let either = format!("(?:{unchanged})|{}.*", escape(start));
-    Some(PathMatch::Regex(either))
-}
-
 fn shares_backend(route: &Route, other: &Route) -> bool {
     backends(route).any(|backend| backends(other).any(|same| same == backend))
 }
@@ -257,10 +161,53 @@ impl<'a> Protected<'a> {
     }
 }
 
-/// Returns the warnings about one backend. `ways` are all its routes, in the order of their hosts and then of
-/// their positions.
-pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
+/// A way around a check, or the fact that the search for one has ended early.
+#[derive(Clone, Debug)]
+pub(super) struct Finding {
+    check: ir::Source,
+    /// The table, host and route of the way. The copies of a match are one way.
+    way: (String, String, ir::RouteId),
+    reason: String,
+}
+
+impl Finding {
+    fn new(check: &AccessCheck, way: Way<'_>, reason: String) -> Self {
+        Self {
+            check: check.source.clone(),
+            way: (
+                way.table.to_owned(),
+                way.host.domain.clone(),
+                way.route().id.clone(),
+            ),
+            reason,
+        }
+    }
+}
+
+/// Returns the warnings for the first findings of each check.
+pub(super) fn warnings<'a>(findings: impl Iterator<Item = &'a Finding>) -> Diagnostics {
     let mut report = Diagnostics::default();
+    let mut listed: BTreeMap<&ir::Source, BTreeSet<_>> = BTreeMap::new();
+    for Finding { check, way, reason } in findings {
+        let ways = listed.entry(check).or_default();
+        if ways.len() < MAX_LISTED && ways.insert(way) {
+            let location = DiagnosticLocation {
+                xds_name: &way.0,
+                resource: &check.resource.key(),
+            };
+            report.note(location, &*check.field, reason);
+        }
+    }
+    report
+}
+
+/// Returns the findings about the protected paths of one backend that have one of the `starts`. `ways` have all
+/// routes that can overlap them, in the order of their hosts and then of their positions.
+pub(super) fn compare(
+    ways: &[Way<'_>],
+    starts: &BTreeSet<Arc<str>>,
+) -> BTreeMap<Arc<str>, Vec<Finding>> {
+    let mut findings: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let has_one_host =
         ways.first().map(|way| way.host_key()) == ways.last().map(|way| way.host_key());
     let has_one_gateway = ways
@@ -271,27 +218,36 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
         || has_one_gateway
         || ways.iter().all(|way| way.route().checks().is_empty())
     {
-        return report;
+        return findings;
     }
-    let received: Vec<_> = ways.iter().map(|way| way.received()).collect();
+    let received: Vec<_> = ways.iter().map(|way| received(way.route())).collect();
     let index = PathIndex::new(received.iter().map(|matcher| &matcher.path));
-    let mut steps = 0;
-    let mut listed: BTreeMap<&ir::Source, BTreeSet<_>> = BTreeMap::new();
+    // Both are kept by start, so that no result depends on which other starts are compared with it.
+    let mut spent: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut listed: BTreeMap<(&str, &ir::Source), BTreeSet<_>> = BTreeMap::new();
     for protected in group_by_check(ways, &received) {
         let check = protected.check;
         let original = ways[protected.members[0]];
         let matcher = &received[protected.members[0]];
+        let Some(start) = starts.get(&*path_index::key(&matcher.path)) else {
+            continue;
+        };
+        let mut add = |way, reason| {
+            let all = findings.entry(start.clone()).or_default();
+            all.push(Finding::new(check, way, reason));
+        };
         let mut exceptions = None;
-        let found = listed.entry(&check.source).or_default();
+        let steps = spent.entry(start).or_default();
+        let found = listed.entry((start, &check.source)).or_default();
         let above = index.above(&matcher.path).into_iter().flatten();
         for position in above.chain(index.below(&matcher.path)) {
             if found.len() == MAX_LISTED {
                 break;
             }
-            steps += 1;
-            if steps > MAX_STEPS {
+            *steps += 1;
+            if *steps > MAX_STEPS {
                 let reason = "too many routes lead to a backend of this policy to compare them all, so one may reach it without the policy: attach the policy to the gateway";
-                warn(check, original, reason.to_owned(), &mut report);
+                add(original, reason.to_owned());
                 break;
             }
             let way = ways[position];
@@ -309,8 +265,7 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
                 continue;
             }
             let both = [matcher, &received[position]];
-            let exceptions =
-                exceptions.get_or_insert_with(|| protected.exceptions(ways, &mut steps));
+            let exceptions = exceptions.get_or_insert_with(|| protected.exceptions(ways, steps));
             let mut taken = Vec::new();
             let mut as_written = Vec::new();
             for (beside, route) in &*exceptions {
@@ -319,28 +274,25 @@ pub(super) fn compare(ways: &[Way<'_>]) -> Diagnostics {
             for earlier in way.earlier() {
                 let path = way.taken_by(earlier, both);
                 match path.filter(|path| may_share_path(path, &matcher.path)) {
-                    Some(path) if way.is_shielded_by(earlier, check, &mut steps) => {
-                        taken.push(path)
-                    }
+                    Some(path) if way.is_shielded_by(earlier, check, steps) => taken.push(path),
                     path => as_written.extend(path),
                 }
             }
-            steps += way.position + exceptions.len();
+            *steps += way.position + exceptions.len();
             let paths = both.map(|matcher| &matcher.path);
             let mut taken: Vec<_> = taken.iter().collect();
             // The copies of a match are one way.
-            if has_path(paths, &taken, &mut steps)
-                && way.avoids_expressions(both, &taken, &mut steps)
+            if has_path(paths, &taken, steps)
+                && way.avoids_expressions(both, &taken, steps)
                 && found.insert((way.host_key(), &way.route().id))
             {
                 taken.extend(&as_written);
-                let is_respelled = !as_written.is_empty() && !has_path(paths, &taken, &mut steps);
-                let reason = describe(check, original, way, is_respelled);
-                warn(check, way, reason, &mut report);
+                let is_respelled = !as_written.is_empty() && !has_path(paths, &taken, steps);
+                add(way, describe(check, original, way, is_respelled));
             }
         }
     }
-    report
+    findings
 }
 
 /// Returns whether `route` may serve a part of the requests of `protected` from its backend without `check`.
@@ -420,12 +372,4 @@ fn describe(check: &AccessCheck, protected: Way<'_>, open: Way<'_>, is_respelled
         source.resource,
         protected.route().source.resource
     )
-}
-
-fn warn(check: &AccessCheck, way: Way<'_>, reason: String, report: &mut Diagnostics) {
-    let location = DiagnosticLocation {
-        xds_name: way.table,
-        resource: &check.source.resource.key(),
-    };
-    report.note(location, &*check.source.field, reason);
 }
