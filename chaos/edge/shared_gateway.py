@@ -39,7 +39,7 @@ class Site:
 @dataclasses.dataclass
 class Observation:
     delivered: set
-    # The requests that lacked a key.
+    # The requests that lacked a key, or that a rule has refused by itself.
     refused: set
     openings: list
     # The hosts and ports on which status says that the policy of each rule is bypassed.
@@ -156,10 +156,10 @@ class SharedGateway(abc.ABC):
                 connection = connection or Connection(self.address, **self.options(site.slot, listener, host))
                 response = connection.send(sent.path, {"x-api-key": sites.KEYS[sent.level]} if sent.level else {})
                 # Any other response, such as 503, could hide an opening.
-                assert response.status in (200, 400, 401, 404, 500), f"seed {site.seed}: {sent}: {response}"
+                assert response.status in (200, 400, 401, 403, 404, 500), f"seed {site.seed}: {sent}: {response}"
                 if response.status == 200:
                     deliveries[sent] = tuple(response.headers[name] for name in (sites.RULE_HEADER, "x-received", "x-page"))
-                elif response.status == 401:
+                elif response.status in (401, 403):
                     refused.add(sent)
                 if not connection.http.sock:
                     connection = None

@@ -62,7 +62,8 @@ class Rule:
     path: str
     hostnames: tuple = ()
     listener: str | None = None
-    service: str = BACKENDS[0]
+    # A rule without one answers 403.
+    service: str | None = BACKENDS[0]
     # What replaces the prefix.
     rewrite: str | None = None
     # The entry of KEYS that a request needs.
@@ -97,15 +98,20 @@ class Rule:
         """`backend` returns the reference to a service."""
         kind = {"=": "Exact", "~": "RegularExpression"}.get(self.path[0], "PathPrefix")
         filters = [{"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": RULE_HEADER, "value": self.name}]}}]
-        if self.rewrite:
-            filters.append({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": self.rewrite}}})
         documents = []
+        if not self.service:
+            documents.append(kubernetes("torii.io/v1alpha1", "HTTPRouteFilter", self.name, spec={"directResponse": {"statusCode": 403}}))
+            filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "HTTPRouteFilter", "name": self.name}})
+        elif self.rewrite:
+            filters.append({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": self.rewrite}}})
         if self.level:
             targets = [] if self.has_filter else [{"kind": "HTTPRoute", "name": self.name}]
             documents.append(policy("AuthenticationPolicy", f"{self.name}-{self.level}", *targets, apiKey={"secretRef": {"name": self.level}}))
         if self.level and self.has_filter:
             filters.append({"type": "ExtensionRef", "extensionRef": {"group": "torii.io", "kind": "AuthenticationPolicy", "name": f"{self.name}-{self.level}"}})
-        rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters, "backendRefs": [backend(slot.name(self.service))]}
+        rule = {"matches": [{"path": {"type": kind, "value": self.path.lstrip("=~")}}], "filters": filters}
+        if self.service:
+            rule["backendRefs"] = [backend(slot.name(self.service))]
         parents = [{"name": "edge", "sectionName": slot.name(name)} for name in LISTENERS if self.listener in (None, name)]
         spec = {"parentRefs": parents, "hostnames": list(self.hostnames), "rules": [rule]}
         return [*documents, kubernetes(GATEWAY_API, "HTTPRoute", self.name, spec=spec)]
@@ -123,7 +129,7 @@ def random_rule(random, name, main):
         path,
         hostnames=random.choice([(), (), HOSTS[:1], HOSTS[:1], HOSTS[:2], ("*.example.com",)]),
         listener=random.choice([None, None, None, "http", "https"]),
-        service=random.choice([main, main, *BACKENDS]),
+        service=random.choice([main, main, main, main, *BACKENDS, *BACKENDS, None]),
         rewrite=random.choice(["/", "/admin", "/shop"]) if path == "/old" else None,
         level=random.choice([None, None, None, "customer", "staff"]),
         has_filter=random.random() < 0.3,
@@ -134,7 +140,7 @@ def random_site(random, prefix):
     """Returns rules of which the first is protected."""
     main = random.choice(BACKENDS)
     rules = [random_rule(random, f"{prefix}-route-{number}", main) for number in range(random.randint(2, 5))]
-    return [dataclasses.replace(rules[0], level="staff"), *rules[1:]]
+    return [dataclasses.replace(rules[0], level="staff", service=rules[0].service or main), *rules[1:]]
 
 
 def random_edit(random, rules, prefix):
@@ -183,11 +189,11 @@ def openings(rules, deliveries):
 
 
 def is_open_on_purpose(protected, path, served):
-    """Returns whether a rule with a narrower path has served `path` of the backend beside the protected one."""
+    """Returns whether a rule with a narrower path gets requests beside the protected one, and sends `path` to the backend.
+    A third rule may take that path from it, and then answers for it."""
     for rule, host, listener, sent in served:
         is_beside = protected.serves(host, listener) and rule.service == protected.service and rule.level != protected.level
-        if is_beside and rule.paths() < protected.paths() and protected.rewritten(sent) == rule.rewritten(sent):
-            # A page can also be below the probes, such as /admin/admin.
-            if path == rule.rewritten(sent) or path not in PATHS and rule.sends(path):
+        if is_beside and rule.paths() < protected.paths() and protected.rewritten(sent) == rule.rewritten(sent) and rule.sends(path):
+            if not any((protected, host, listener, other) in served for other in PATHS if protected.rewritten(other) == path):
                 return True
     return False
