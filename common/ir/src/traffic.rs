@@ -88,29 +88,39 @@ pub struct Retry {
 impl Retry {
     /// Read-only HTTP methods.
     pub const SAFE_METHODS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
-    /// The methods whose requests may be repeated (RFC 9110 §9.2.2).
-    pub const IDEMPOTENT_METHODS: [&str; 6] = ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"];
+    /// The methods whose requests may be repeated (RFC 9110 §9.2.2), without TRACE, which servers turn off.
+    pub const IDEMPOTENT_METHODS: [&str; 5] = ["GET", "HEAD", "OPTIONS", "PUT", "DELETE"];
     /// The additional condition for safe methods: connection resets, 502, 503 and 504.
     pub const SAFE_METHOD_CONDITION: &str = "gateway-error";
     /// The retry conditions under which no backend has received the request.
     pub const UNSENT_CONDITIONS: [&str; 3] =
         ["connect-failure", "refused-stream", "reset-before-request"];
 
+    /// The condition for a connection that closes, or an attempt that times out, before any response.
+    pub const RESET_CONDITION: &str = "reset";
+
+    /// Returns the retries of a Gateway's rule for which nothing sets any. They have no source.
+    ///
+    /// The delays are random, and together 3 s on average, which outlasts the restart of a process.
+    pub fn gateway_default() -> Self {
+        Self::idempotent(Vec::new(), 5, Vec::new(), Some(Duration::from_millis(250)))
+    }
+
     /// Returns the retries of Gateway API: any unsent request, and an idempotent one after a reset or one of
     /// `codes`. `base` is as in [`BackOff`].
     pub fn idempotent(
-        source: Source,
+        sources: Vec<Source>,
         attempts: u32,
         codes: Vec<u32>,
         base: Option<Duration>,
     ) -> Self {
         // The backend may have processed these requests. `reset` includes the timeout of an attempt.
-        let mut idempotent_retry_on = vec!["reset".to_owned()];
+        let mut idempotent_retry_on = vec![Self::RESET_CONDITION.to_owned()];
         if !codes.is_empty() {
             idempotent_retry_on.push("retriable-status-codes".to_owned());
         }
         Self {
-            sources: vec![source],
+            sources,
             retries: Some(attempts),
             retry_on: Self::UNSENT_CONDITIONS.map(str::to_owned).into(),
             safe_methods: false,

@@ -112,6 +112,11 @@ pub fn is_default_route(key: &ResourceKey, spec: &kuma::TrafficRoute) -> bool {
     has_default_name(ROUTE_PREFIX, key) && *spec == traffic_route()
 }
 
+/// Returns whether this is the unmodified Retry that is created with its mesh.
+pub fn is_default_retry(key: &ResourceKey, spec: &kuma::Retry) -> bool {
+    has_default_name(RETRY_PREFIX, key) && *spec == retry(None)
+}
+
 /// Returns whether a Timeout has the name of the one that is created with its mesh.
 pub fn is_default_timeout_name(key: &ResourceKey) -> bool {
     has_default_name(TIMEOUT_PREFIX, key)

@@ -169,7 +169,7 @@ impl PolicyReader<'_, '_> {
             stream_idle_timeout: self.timeout("streamIdle", timeouts.stream_idle),
             retry: retry.map(|retry| {
                 Retry::idempotent(
-                    self.source.resource.field("spec.retry"),
+                    vec![self.source.resource.field("spec.retry")],
                     retry.attempts.unwrap_or(1),
                     retry.codes,
                     retry.backoff.map(duration),

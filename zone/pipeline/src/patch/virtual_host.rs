@@ -53,7 +53,7 @@ impl Operation {
         let changed = match self {
             Self::Add(host) => {
                 let mut host = (**host).clone();
-                retry::inherit_safe_methods(&mut host, hosts);
+                retry::inherit_method_retry(&mut host, hosts);
                 hosts.push(host);
                 true
             }

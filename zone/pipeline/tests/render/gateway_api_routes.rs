@@ -192,7 +192,6 @@ fn table_of_host_has_tags_only_while_route_stays_in_mesh() {
             .unwrap();
         let text = String::from_utf8_lossy(&table.body);
         assert_eq!(text.contains("&kuma.io/service="), expected, "{text}");
-        assert!(expected || !text.contains("x-envoy-retry-on"), "{text}");
     }
 }
 

@@ -171,6 +171,8 @@ pub(super) struct HostContext<'a> {
     /// The edge policies of the virtual host. A route configures only the filters in which it differs.
     pub(super) policies: &'a std::sync::Arc<torii_ir::HttpPolicies>,
     pub(super) shared: &'a crate::slot::SharedValues,
+    /// The condition that the virtual host adds.
+    pub(super) method_retry: Option<retry::MethodRetry>,
     /// Whether the virtual host or a patch may give every request a retry condition.
     pub(super) may_add_retries: bool,
     /// See [`torii_ir::edge::Guards::removes_aliases`].

@@ -42,6 +42,7 @@ fn size(table: &str, host: &ir::VirtualHost, limit: usize) -> Option<usize> {
         tags: "",
         retry: None,
         policies: &host.policies,
+        method_retry: None,
         may_add_retries: false,
         removes_aliases: host.guards.removes_aliases,
     };

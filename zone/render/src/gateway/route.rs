@@ -22,7 +22,7 @@ use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 use crate::filters::{self, rate_limit};
 use crate::gateway::action::HostContext;
 use crate::gateway::{action, own_routes, redirect, tags};
-use crate::policy::retry;
+use crate::policy::retry::{self, MethodRetry};
 use crate::route_match;
 use crate::wire::tag;
 use crate::{filter_config, header, slot, unsent, wire};
@@ -90,8 +90,8 @@ pub(super) fn encode_host_head(
         ..VirtualHost::default()
     };
     context.shared.add_to(&mut message);
-    if has_safe_method_retries(host) {
-        retry::retry_safe_methods(&mut message);
+    if let Some(retry) = context.method_retry {
+        retry.add_to(&mut message);
     }
     message.encode_to_vec()
 }
@@ -104,13 +104,13 @@ pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>
     }
 }
 
-pub(super) fn has_safe_method_retries(host: &ir::VirtualHost) -> bool {
-    let mut routes = host.routes.iter();
-    routes.any(|route| retries_safe_methods(&route.rule.action))
-}
-
-pub(crate) fn retries_safe_methods(action: &Action) -> bool {
-    matches!(action, Action::Forward(forward) if forward.traffic.retry.as_ref().is_some_and(|retry| retry.safe_methods))
+/// Returns the condition that a virtual host adds. A route can add that of idempotent methods itself, so
+/// that of safe methods comes first.
+pub(super) fn method_retry(host: &ir::VirtualHost) -> Option<MethodRetry> {
+    let routes = host.routes.iter();
+    routes
+        .filter_map(|route| MethodRetry::of(&route.rule.action))
+        .max()
 }
 
 /// Encodes a route and appends it to an encoded virtual host. Some routes need several Envoy
@@ -130,12 +130,10 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
                 .any(|backend| backend.edits.is_some())
             || *rule.policies != ir::HttpPolicies::default();
         let retries = forward.traffic.retry.as_ref();
-        if let Some(conditions) = retries.and_then(retry::idempotent_header) {
-            message.request_headers_to_add.push(conditions);
-        } else if may_add_retries && !retries_safe_methods(&rule.action) {
-            message
-                .request_headers_to_add
-                .push(retry::override_header());
+        if context.method_retry.is_none() || MethodRetry::of(&rule.action) != context.method_retry {
+            let conditions = retries.and_then(retry::idempotent_header);
+            let header = conditions.or_else(|| may_add_retries.then(retry::override_header));
+            message.request_headers_to_add.extend(header);
         }
         let limit = forward.traffic.rate_limit.as_ref();
         message.metadata =

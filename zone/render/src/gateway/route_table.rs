@@ -112,16 +112,15 @@ impl EncodedTable {
         body: &mut Vec<u8>,
     ) -> EncodedHost {
         let retry = host.common_retry.as_deref().map(retry::policy);
-        let is_final = self.is_final;
-        let may_add_retries =
-            |host: &ir::VirtualHost| !is_final || route::has_safe_method_retries(host);
+        let method_retry = route::method_retry(host);
         let shared = SharedValues::new(host);
         let context = HostContext {
             shared: &shared,
             tags,
             retry: retry.as_ref(),
             policies: &host.policies,
-            may_add_retries: may_add_retries(host),
+            method_retry,
+            may_add_retries: !self.is_final || method_retry.is_some(),
             removes_aliases: host.guards.removes_aliases,
         };
         let (old_routes, old_offsets, old_message) = match old {
@@ -130,7 +129,7 @@ impl EncodedTable {
                     && old.host.policies == host.policies
                     && old.host.guards.removes_aliases == context.removes_aliases
                     && old.shared == shared
-                    && may_add_retries(&old.host) == context.may_add_retries =>
+                    && route::method_retry(&old.host) == method_retry =>
             {
                 (
                     &*old.host.routes,

@@ -136,7 +136,7 @@ fn routes(outbound: &ir::Outbound, http: &ir::HttpOutbound) -> RouteConfiguratio
         let action = &node.rule.action;
         if safe_methods
             && matches!(action, Action::Forward(_))
-            && !route::retries_safe_methods(action)
+            && retry::MethodRetry::of(action) != Some(retry::MethodRetry::Safe)
         {
             message
                 .request_headers_to_add
@@ -156,7 +156,7 @@ fn routes(outbound: &ir::Outbound, http: &ir::HttpOutbound) -> RouteConfiguratio
         }
     }
     if safe_methods {
-        retry::retry_safe_methods(&mut host);
+        retry::MethodRetry::Safe.add_to(&mut host);
     }
     RouteConfiguration {
         name: format!("outbound:{}", outbound.service),

@@ -1,7 +1,7 @@
 //! Renders retries (gateway-xds §6.3).
 //!
-//! Envoy's retry conditions cannot depend on the method, so [`ir::Retry::safe_methods`] is
-//! implemented with a request header that adds a condition.
+//! Envoy's retry conditions cannot depend on the method, so a request header adds the
+//! conditions of safe and idempotent methods.
 
 use prost::encoding;
 
@@ -41,59 +41,101 @@ const RETRIABLE_HEADERS: &str = "retriable-headers";
 /// Maximum number of attempts to select an endpoint that has not been tried yet.
 const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
 
-/// Makes a virtual host add the retry condition to requests with safe methods.
-///
-/// A virtual cluster matches those methods, and its name is the condition. The header copies that
-/// name, which costs less per request than a CEL expression (decision 012).
-pub fn retry_safe_methods(host: &mut VirtualHost) {
-    host.virtual_clusters.extend(safe_method_clusters());
-    host.request_headers_to_add
-        .push(condition_header(VIRTUAL_CLUSTER_NAME));
+/// A condition that a virtual host adds for some methods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MethodRetry {
+    /// [`ir::Retry::RESET_CONDITION`] for idempotent methods.
+    Idempotent,
+    /// See [`ir::Retry::safe_methods`].
+    Safe,
 }
 
-/// Makes a virtual host that a patch adds retry safe methods if one of the `existing` hosts does.
-pub fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHost]) {
-    let options = existing
-        .iter()
-        .flat_map(|host| &host.request_headers_to_add);
-    let mut headers = options.filter_map(|option| option.header.as_ref());
-    if headers.any(|header| header.key == RETRY_ON_HEADER) {
-        retry_safe_methods(host);
+impl MethodRetry {
+    const ALL: [Self; 2] = [Self::Idempotent, Self::Safe];
+
+    /// Returns the one that gives a route all its conditions for single methods, if there is one.
+    pub(crate) fn of(action: &ir::Action) -> Option<Self> {
+        let ir::Action::Forward(forward) = action else {
+            return None;
+        };
+        let retry = forward.traffic.retry.as_ref()?;
+        match &retry.options.idempotent_retry_on[..] {
+            [] => retry.safe_methods.then_some(Self::Safe),
+            [only] if only == ir::Retry::RESET_CONDITION => Some(Self::Idempotent),
+            _ => None,
+        }
+    }
+
+    const fn parts(self) -> (&'static [&'static str], &'static str) {
+        match self {
+            Self::Idempotent => (&ir::Retry::IDEMPOTENT_METHODS, ir::Retry::RESET_CONDITION),
+            Self::Safe => (&ir::Retry::SAFE_METHODS, ir::Retry::SAFE_METHOD_CONDITION),
+        }
+    }
+
+    /// Makes a virtual host add the condition.
+    ///
+    /// A virtual cluster matches the methods, and its name is the condition. The header copies that
+    /// name, which costs less per request than a CEL expression (decision 012).
+    pub fn add_to(self, host: &mut VirtualHost) {
+        host.virtual_clusters.extend(self.clusters());
+        host.request_headers_to_add
+            .push(condition_header(VIRTUAL_CLUSTER_NAME));
+    }
+
+    /// Returns one virtual cluster per method. Exact matches cost less than one regex.
+    fn clusters(self) -> Vec<VirtualCluster> {
+        let (methods, condition) = self.parts();
+        let clusters = methods.iter().map(|name| VirtualCluster {
+            name: condition.to_owned(),
+            headers: vec![method(name)],
+        });
+        clusters.collect()
+    }
+
+    /// Returns the header that needs no virtual clusters. Other methods get an empty value, which Envoy does not add.
+    fn expression(self) -> HeaderValueOption {
+        let (methods, condition) = self.parts();
+        let methods = methods.join("', '");
+        condition_header(&format!(
+            "%CEL(request.method in ['{methods}'] ? '{condition}' : '')%"
+        ))
+    }
+
+    fn is_in(self, host: &VirtualHost) -> bool {
+        host.virtual_clusters.contains(&self.clusters()[0])
+            || host.request_headers_to_add.contains(&self.expression())
+    }
+}
+
+/// Gives a virtual host that a patch adds the [`MethodRetry`] of one of the `existing` hosts.
+pub fn inherit_method_retry(host: &mut VirtualHost, existing: &[VirtualHost]) {
+    let is_used = |retry: &MethodRetry| existing.iter().any(|other| retry.is_in(other));
+    if let Some(retry) = MethodRetry::ALL.into_iter().rfind(is_used) {
+        retry.add_to(host);
         release_virtual_clusters(host);
     }
 }
 
-/// Replaces the virtual clusters of [`retry_safe_methods`] with a CEL expression if a patch has
-/// changed the list. A request belongs to only one virtual cluster, so the user's would not get
-/// the requests with safe methods, and their names would be read as retry conditions.
+/// Replaces the virtual clusters of a [`MethodRetry`] with a CEL expression if a patch has changed
+/// the list. A request belongs to only one virtual cluster, so the user's would not get the requests
+/// with those methods, and their names would be read as retry conditions.
 pub fn release_virtual_clusters(host: &mut VirtualHost) {
-    let clusters = safe_method_clusters();
-    let header = condition_header(VIRTUAL_CLUSTER_NAME);
+    let Some(retry) = MethodRetry::ALL.into_iter().find(|retry| retry.is_in(host)) else {
+        return;
+    };
+    let clusters = retry.clusters();
     if host.virtual_clusters == clusters {
         return;
     }
     host.virtual_clusters
         .retain(|cluster| !clusters.contains(cluster));
-    if let Some(header) = host
-        .request_headers_to_add
-        .iter_mut()
-        .find(|other| **other == header)
-    {
-        // Other methods get an empty value, which Envoy does not add.
-        *header = condition_header(&format!(
-            "%CEL(request.method in ['{}'] ? '{}' : '')%",
-            ir::Retry::SAFE_METHODS.join("', '"),
-            ir::Retry::SAFE_METHOD_CONDITION
-        ));
+    let copy = condition_header(VIRTUAL_CLUSTER_NAME);
+    for header in &mut host.request_headers_to_add {
+        if *header == copy {
+            *header = retry.expression();
+        }
     }
-}
-
-/// Returns one virtual cluster per safe method. Exact matches cost less than one regex.
-fn safe_method_clusters() -> [VirtualCluster; 3] {
-    ir::Retry::SAFE_METHODS.map(|name| VirtualCluster {
-        name: ir::Retry::SAFE_METHOD_CONDITION.to_owned(),
-        headers: vec![method(name)],
-    })
 }
 
 fn condition_header(format: &str) -> HeaderValueOption {
@@ -111,7 +153,7 @@ fn method(name: &str) -> HeaderMatcher {
     }
 }
 
-/// Returns the header that overrides [`retry_safe_methods`] on a route whose policies fully specify
+/// Returns the header that overrides a [`MethodRetry`] on a route whose policies fully specify
 /// its retries.
 pub fn override_header() -> HeaderValueOption {
     header::option(

@@ -155,11 +155,12 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
 }
 
 /// Returns patterns for the stats that Envoy must not create (decision 012).
-fn excluded_stats() -> [Value; 14] {
+fn excluded_stats() -> [Value; 15] {
     // The virtual clusters select the requests to retry. Envoy puts all remaining requests in `other`.
     let virtual_cluster = |name| json!({ "contains": format!(".vcluster.{name}.") });
     [
         virtual_cluster(Retry::SAFE_METHOD_CONDITION),
+        virtual_cluster(Retry::RESET_CONDITION),
         virtual_cluster("other"),
         // The names of these resources have hostnames, which Envoy does not turn into tags.
         json!({ "safeRegex": { "regex": r"http\.[^.]*\.rds\..*" } }),

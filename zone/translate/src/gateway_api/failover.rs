@@ -397,6 +397,10 @@ pub(super) fn retry(failover: &ResolvedFailover, retry: Option<ir::Retry>) -> ir
         back_off: None,
         options: ir::RetryOptions::default(),
     });
+    // Another zone can answer at once, so the default need not wait for a restart.
+    if retry.sources.is_empty() {
+        retry.back_off = None;
+    }
     for condition in ir::Retry::UNSENT_CONDITIONS {
         if !retry.retry_on.iter().any(|existing| existing == condition) {
             retry.retry_on.push(condition.to_owned());

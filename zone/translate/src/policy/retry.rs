@@ -1,11 +1,12 @@
-//! Decides the retries of requests and the attempts to open a TCP connection. Without a policy there
-//! are no retries.
+//! Decides the retries of requests and the attempts to open a TCP connection. Without a policy, only
+//! the rules of Gateway API have retries.
 
 pub mod legacy;
 mod mesh;
 
 use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, Diagnostics, Sourced};
+use torii_resource::defaults;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_retry::MeshRetryConf;
 use torii_resource::kinds::{MeshRetry, Retry};
@@ -30,8 +31,7 @@ pub(super) fn for_route(
         .filter(|retry| retry.retries != Some(0))?;
     retry.zone_failover = load_balancer::needs_zone_failover(context);
     if let Some(rule) = context.rule {
-        // In Gateway API, a request that reached a backend is sent again only if the rule or a
-        // policy lists the condition.
+        // In Gateway API, a response is retried only if the rule or a policy lists its status.
         retry.safe_methods = false;
         if let Some(timeout) = rule.attempt_timeout {
             // Without retries of the rule, the timeout of the request is that of its only attempt.
@@ -55,8 +55,14 @@ fn from_policies(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Optio
         PolicyScope::Listener { .. } => (retry_protocol(context.backends), Protocol::Http),
         PolicyScope::Outbound { .. } => (Some(context.protocol()), context.protocol()),
     };
-    let legacy = legacy_protocol
-        .and_then(|protocol| legacy::for_route(&context.legacy_layers(), protocol, false));
+    let layers: Vec<&Policy<Retry>> = context.legacy_layers();
+    let is_default =
+        |policy: &&Policy<Retry>| defaults::is_default_retry(&policy.key, &policy.spec);
+    let legacy = if context.rule.is_some() && layers.iter().all(is_default) {
+        Some(ir::Retry::gateway_default())
+    } else {
+        legacy_protocol.and_then(|protocol| legacy::for_route(&layers, protocol, false))
+    };
     context
         .merged::<MeshRetry>(report)
         .and_then(|merged| mesh::for_route(&merged, mesh_protocol, legacy.as_ref()))

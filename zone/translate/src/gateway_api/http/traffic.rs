@@ -98,7 +98,7 @@ fn scope(context: TableContext<'_>) -> PolicyScope<'_> {
 
 fn own_retry(spec: &ResolvedRetry, source: Source) -> ir::Retry {
     let base = spec.backoff.and_then(|time| duration(time).nonzero());
-    ir::Retry::idempotent(source, spec.attempts, spec.codes.clone(), base)
+    ir::Retry::idempotent(vec![source], spec.attempts, spec.codes.clone(), base)
 }
 
 /// Returns the timeout of the whole request and the field that decides it, if the rule has one.

@@ -77,6 +77,8 @@ fn inherit(
     if !has_conditions {
         retry.retry_on.clone_from(&base.retry_on);
         retry.safe_methods = base.safe_methods;
+        let conditions = &base.options.idempotent_retry_on;
+        retry.options.idempotent_retry_on.clone_from(conditions);
         retry.status_codes.clone_from(&base.status_codes);
         retry.methods.clone_from(&base.methods);
     }

@@ -42,7 +42,7 @@ sections:
 - title: Retries
   rows:
   - name: A request that was not sent is retried up to 5 times, after 25 to 250 ms.
-    defaults: ['Retries: A request that was not sent', 'Retries: Backoff']
+    defaults: ['Retries: A request that was not sent', 'Retries: Backoff', 'Gateway API: Backoff']
     given:
       routes: [{backends: [{service: $APP-down}]}]
       resources:
@@ -51,8 +51,14 @@ sections:
     expect:
       config: {numRetries: 5, retryBackOff.baseInterval: 0.025s, retryBackOff.maxInterval: 0.250s}
       requests: [{send: POST /own, status: 200, backend: {POST /own: 1}}]
+    differs:
+      HTTPRoute:
+        reason: The retries outlast the restart of the only instance.
+        expect:
+          config: {numRetries: 5, retryBackOff.baseInterval: 0.250s}
+          requests: [{send: POST /own, status: 200, backend: {POST /own: 1}}]
   - name: A GET that the backend answers with 503 is retried 5 times.
-    defaults: ['Retries: A GET, HEAD or OPTIONS', 'Gateway API: A GET, HEAD or OPTIONS']
+    defaults: ['Retries: A GET, HEAD or OPTIONS', 'Gateway API: A GET, HEAD, OPTIONS']
     given: {routes: [{prefix: /503}]}
     expect:
       requests:
@@ -60,7 +66,7 @@ sections:
       - {send: GET /503, host: A.wildcard.test, status: 503, backend: {GET /503: 6}}
     differs:
       HTTPRoute:
-        reason: A retry would multiply `backendRequest`. Set `retry` in the rule.
+        reason: Only a request without a response is repeated. Set `retry.codes` in the rule.
         expect: {requests: [{send: GET /503, status: 503, backend: {GET /503: 1}}]}
   - name: A POST that was sent is not retried.
     defaults: ['Retries: Any other request']
