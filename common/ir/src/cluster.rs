@@ -29,6 +29,12 @@ pub struct Cluster {
     pub upstream: Upstream,
     /// Timeouts of upstream connections.
     pub timeouts: Timeouts,
+    /// Whether a connection is closed within 30 s after its peer stops acknowledging packets.
+    #[serde(skip_serializing_if = "is_default")]
+    pub detects_dead_peers: bool,
+    /// Whether trailers are also sent and received over HTTP/1.1.
+    #[serde(skip_serializing_if = "is_default")]
+    pub passes_trailers: bool,
     /// Connection limits and passive health checking.
     pub circuit_breaker: CircuitBreaker,
     /// Active health checking.

@@ -33,12 +33,24 @@ pub struct Limits {
     pub max_requests: u32,
     /// Active retries.
     pub max_retries: u32,
+    /// If set, it replaces `max_retries`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub retry_budget: Option<RetryBudget>,
     /// Connection pools. `None` means no limit.
     #[serde(skip_serializing_if = "is_default")]
     pub max_connection_pools: Option<u32>,
     /// Whether Envoy publishes how much of each limit remains.
     #[serde(skip_serializing_if = "is_default")]
     pub track_remaining: bool,
+}
+
+/// A limit on active retries that follows the load. A retry is active from the start of its delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct RetryBudget {
+    /// In percent of the active and pending requests.
+    pub percent: u32,
+    /// The limit is never lower.
+    pub minimum: u32,
 }
 
 /// When an endpoint is ejected, and for how long.

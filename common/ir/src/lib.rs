@@ -69,7 +69,7 @@ pub use gateway::{Gateway, HttpSettings, Proxy};
 pub use header::{HeaderAction, HeaderEdit, HeaderEdits};
 pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
-    OutlierDetection, Probe, ProbeRequest, SuccessRate,
+    OutlierDetection, Probe, ProbeRequest, RetryBudget, SuccessRate,
 };
 pub use health_endpoint::{Drain, HealthAnswer, HealthCondition, HealthEndpoint, RequiredRule};
 pub use inbound::{

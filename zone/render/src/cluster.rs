@@ -9,8 +9,9 @@ use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
 };
 use torii_proto::envoy::config::core::v3::{
-    Http1ProtocolOptions, Http2ProtocolOptions,  TcpKeepalive,
+    BindConfig, Http1ProtocolOptions, Http2ProtocolOptions, SocketOption, TcpKeepalive,
 };
+use torii_proto::envoy::config::core::v3::socket_option;
 use torii_proto::envoy::extensions::network::dns_resolver::getaddrinfo::v3::GetAddrInfoDnsResolverConfig;
 use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
@@ -206,6 +207,9 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
         alt_stat_name: stats_name.unwrap_or_default(),
         ..Cluster::default()
     };
+    if cluster.detects_dead_peers {
+        detect_dead_peers(cluster, &mut message);
+    }
     if cluster.can_fail_over() {
         message.upstream_connection_options = Some(failover_keepalive());
         // By default, Envoy's workers learn of a change in health up to 1 s late.
@@ -259,6 +263,38 @@ pub fn tcp_keepalive() -> UpstreamConnectionOptions {
     }
 }
 
+/// Closes a connection 25 s after its peer was lost. Keepalive probes do that only while no data is
+/// unacknowledged.
+fn detect_dead_peers(cluster: &ir::Cluster, message: &mut Cluster) {
+    // Linux's numbers.
+    const IPPROTO_TCP: i64 = 6;
+    const TCP_USER_TIMEOUT: i64 = 18;
+    message.upstream_connection_options = Some(UpstreamConnectionOptions {
+        tcp_keepalive: Some(TcpKeepalive {
+            keepalive_time: wire::uint32(10),
+            keepalive_interval: wire::uint32(5),
+            keepalive_probes: wire::uint32(3),
+        }),
+        ..UpstreamConnectionOptions::default()
+    });
+    // The option also ends a connection whose peer reads nothing, which other protocols may do for long.
+    // It would also replace the shorter limit of `failover_keepalive`.
+    if cluster.protocol == Protocol::Tcp || cluster.can_fail_over() {
+        return;
+    }
+
+    let timeout = SocketOption {
+        level: IPPROTO_TCP,
+        name: TCP_USER_TIMEOUT,
+        value: Some(socket_option::Value::IntValue(25_000)),
+        ..SocketOption::default()
+    };
+    message.upstream_bind_config = Some(BindConfig {
+        socket_options: vec![timeout],
+        ..BindConfig::default()
+    });
+}
+
 /// Closes an idle connection 9 s after its peer was lost, so that the clients of its streams reconnect.
 /// HTTP/2 pings would not do: gRPC servers close a connection that sends them this often.
 fn failover_keepalive() -> UpstreamConnectionOptions {
@@ -281,7 +317,10 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
     let may_cross_zones =
         cluster.can_fail_over() || matches!(cluster.upstream, Upstream::Mesh { tls: Some(_), .. });
     let config = match cluster.protocol {
-        Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
+        Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions {
+            enable_trailers: cluster.passes_trailers,
+            ..Http1ProtocolOptions::default()
+        }),
         Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {
             max_concurrent_streams: wire::uint32(MAX_CONCURRENT_STREAMS),
             initial_stream_window_size: wire::uint32(STREAM_WINDOW),

@@ -4,6 +4,7 @@
 //! each object. These modules only arrange its output for Envoy and apply Torii's policies. Each part
 //! compares the new Gateway with the previous one, so the cost is proportional to the change.
 
+mod backend_traffic;
 pub(crate) mod backends;
 mod clusters;
 pub(crate) mod failover;

@@ -65,7 +65,7 @@ fn translate_or_report<K: Kind, T>(
 }
 
 /// Converts a duration, which may be zero. Returns `None` if Envoy would reject it.
-fn duration(value: prost_types::Duration) -> Option<Duration> {
+pub(crate) fn duration(value: prost_types::Duration) -> Option<Duration> {
     Duration::new(value.seconds, value.nanos)
 }
 

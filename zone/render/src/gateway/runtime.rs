@@ -20,6 +20,9 @@ const NAME: &str = "gateway.listeners";
 /// The key that only a canary's layer has. Its value says whether the stable version is unchanged.
 const CANDIDATE_KEY: &str = "torii.rollout.candidate";
 
+/// Without it, an endpoint that accepts no connection has no requests, and looks like the least busy.
+const COUNT_PENDING_KEY: &str = "envoy.reloadable_features.least_request_lb_count_pending_requests";
+
 /// What has happened to the stable version since a proxy became a canary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StableVersion {
@@ -79,6 +82,12 @@ pub(super) fn render(gateway: &Gateway) -> XdsResource {
         .iter()
         .map(|(key, limit)| (key.as_str(), Kind::NumberValue(f64::from(*limit))))
         .chain(drain)
+        .chain(
+            gateway
+                .http
+                .is_transparent
+                .then_some((COUNT_PENDING_KEY, Kind::BoolValue(true))),
+        )
         .collect();
     let mut body = Runtime {
         name: NAME.to_owned(),

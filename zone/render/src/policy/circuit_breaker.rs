@@ -2,8 +2,10 @@
 
 use torii_ir::{self as ir, Detection};
 use torii_proto::envoy::config::cluster::v3::circuit_breakers::Thresholds;
+use torii_proto::envoy::config::cluster::v3::circuit_breakers::thresholds::RetryBudget;
 use torii_proto::envoy::config::cluster::v3::{CircuitBreakers, Cluster, OutlierDetection};
 use torii_proto::envoy::google::protobuf::{BoolValue, UInt32Value};
+use torii_proto::envoy::r#type::v3::Percent;
 
 use crate::policy::panic_threshold;
 use crate::wire;
@@ -36,6 +38,13 @@ pub fn breakers(limits: ir::Limits) -> CircuitBreakers {
             max_pending_requests: wire::uint32(limits.max_pending_requests),
             max_requests: wire::uint32(limits.max_requests),
             max_retries: wire::uint32(limits.max_retries),
+            retry_budget: limits.retry_budget.map(|budget| RetryBudget {
+                budget_percent: Some(Percent {
+                    value: budget.percent.into(),
+                }),
+                min_retry_concurrency: wire::uint32(budget.minimum),
+                ..RetryBudget::default()
+            }),
             max_connection_pools: limits.max_connection_pools.and_then(wire::uint32),
             track_remaining: limits.track_remaining,
             ..Thresholds::default()

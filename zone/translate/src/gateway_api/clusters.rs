@@ -15,8 +15,8 @@ use torii_resource::tags::Tags;
 use torii_status_proto::status::v1::Severity;
 
 use super::{
-    ApiInput, backends, certificate_name, failover, port, report_tls_options, service, stream,
-    trust_bundle,
+    ApiInput, backend_traffic, backends, certificate_name, failover, port, report_tls_options,
+    service, stream, trust_bundle,
 };
 use crate::policy::load_balancer::locality;
 use crate::routing::{ClusterCache, ClusterParts, changed_services};
@@ -217,6 +217,9 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
             let spec = spec(input, name, destination, info, *usage)?;
             let mut parts = ClusterParts::translate(input.view, spec).without_leases(service);
             failover::confine(input, service, &mut parts);
+            if let Some(cluster) = &mut parts.cluster {
+                backend_traffic::add_defaults(cluster);
+            }
             Some(parts)
         }
         BackendTarget::Invalid => None,

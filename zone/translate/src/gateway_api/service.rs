@@ -9,7 +9,7 @@ use torii_ir::tls::CaBundle;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
 use torii_resource::CompactMap;
 
-use super::{ApiInput, certificate_name, stream};
+use super::{ApiInput, backend_traffic, certificate_name, stream};
 use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::resolve::EndpointValidator;
 
@@ -81,7 +81,9 @@ pub(super) fn cluster(
             failover_tls: None,
         },
     };
-    Some(cluster::with_policies(upstreams, spec, upstream, report))
+    let mut cluster = cluster::with_policies(upstreams, spec, upstream, report);
+    backend_traffic::add_defaults(&mut cluster);
+    Some(cluster)
 }
 
 /// Returns the SDS name of a policy's CA bundle. It has a digest, so that another bundle changes the

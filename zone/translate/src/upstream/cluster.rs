@@ -132,6 +132,8 @@ pub(crate) fn with_policies(
             .collect(),
         protocol: ir_protocol(protocol),
         timeouts: timeout::for_cluster(&context),
+        detects_dead_peers: false,
+        passes_trailers: false,
         circuit_breaker: circuit_breaker::for_cluster(&context),
         health_check: health_check::for_cluster(&context, spec.name, report).map(Box::new),
         balancer: None,
@@ -258,6 +260,8 @@ pub(crate) fn without_policies(
             },
         )
         .upstream,
+        detects_dead_peers: false,
+        passes_trailers: false,
         circuit_breaker: circuit_breaker::legacy::translate(&[]),
         health_check: None,
         balancer: None,

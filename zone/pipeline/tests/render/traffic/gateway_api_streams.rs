@@ -169,8 +169,9 @@ fn service_uses_mtls_only_for_endpoints_with_sidecars() {
     start(&mut network, &documents);
     let zone = network.zone("", &[&documents.join("\n---\n")]);
     network.start(&zone, "injected", "shop_ns_svc_80");
-    for _ in 0..4 {
+    while apps.iter().any(|app| app.count("GET /") < 2) {
         assert_eq!(network.status(8080, "GET /", &[]), 200);
+        let counts = apps.iter().map(|app| app.count("GET /"));
+        assert!(counts.max() < Some(60), "one endpoint gets all requests");
     }
-    assert_eq!(apps.map(|app| app.count("GET /")), [2, 2]);
 }

@@ -52,6 +52,7 @@ pub fn translate(policies: &[&Policy<CircuitBreaker>]) -> ir::CircuitBreaker {
             max_pending_requests: limit(|layer| layer.max_pending_requests),
             max_requests: limit(|layer| layer.max_requests),
             max_retries: limit(|layer| layer.max_retries),
+            retry_budget: None,
             max_connection_pools: None,
             track_remaining: false,
         },

@@ -21,6 +21,7 @@ pub(super) fn apply(merged: &Merged<'_, MeshCircuitBreakerConf>, breaker: &mut i
                 .unwrap_or(old.max_pending_requests),
             max_requests: limits.max_requests.unwrap_or(old.max_requests),
             max_retries: limits.max_retries.unwrap_or(old.max_retries),
+            retry_budget: None,
             max_connection_pools: limits.max_connection_pools,
             track_remaining: true,
         };

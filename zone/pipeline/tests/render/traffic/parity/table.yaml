@@ -23,14 +23,22 @@ sections:
     defaults: ['Timeouts: Connect timeout']
     expect: {config: {connectTimeout: 2s}}
   - name: An idle connection is closed after 16 min to a client, and after 1 h to a backend.
-    defaults: ['Timeouts: Idle backend connection', 'Timeouts: Idle client connection']
+    defaults: ['Timeouts: Idle backend connection', 'Timeouts: Idle client connection', 'Gateway API: Idle HTTP/1.1 connection']
     expect:
       config:
         typedConfig.commonHttpProtocolOptions.idleTimeout: 960s
         commonHttpProtocolOptions.idleTimeout: [960s, 3600s]
+    differs:
+      HTTPRoute:
+        reason: Servers close idle connections after a few seconds, and a POST that meets one cannot be repeated.
+        expect: {config: {commonHttpProtocolOptions.idleTimeout: [960s, 1s]}}
   - name: Backend connections send TCP keepalives after 60 s.
-    defaults: ['Timeouts: TCP keepalive']
+    defaults: ['Timeouts: TCP keepalive', "Gateway API: A backend's host is lost"]
     expect: {config: {tcpKeepalive.keepaliveTime: 60}}
+    differs:
+      HTTPRoute:
+        reason: A lost host is noticed after 25 s.
+        expect: {config: {tcpKeepalive.keepaliveTime: 10, socketOptions.intValue: 25000}}
   - name: Request headers time out after 10 s.
     defaults: ['Timeouts: Request headers']
     expect: {config: {requestHeadersTimeout: 10s}}
@@ -86,8 +94,12 @@ sections:
     given: {resources: [{type: Mesh, name: default, routing: {localityAwareLoadBalancing: true}}]}
     expect: {config: {retryPriority.typedConfig.updateFrequency: 2}}
   - name: Up to 1 MiB of a request is buffered for retries, and 1,024 retries can be active.
-    defaults: ['Retries: Request body', 'Retries: Concurrent retries']
-    expect: {config: {requestBodyBufferLimit: 1048576, thresholds.maxRetries: 1024}}
+    defaults: ['Retries: Request body', 'Retries: Concurrent retries', 'Gateway API: Concurrent retries']
+    expect: {config: {requestBodyBufferLimit: 1048576, thresholds.maxRetries: 1024, retryBudget.minRetryConcurrency: null}}
+    differs:
+      HTTPRoute:
+        reason: Retries have a budget of 20% of the open requests.
+        expect: {config: {requestBodyBufferLimit: 1048576, retryBudget.minRetryConcurrency: 100}}
 
 - title: Limits
   rows:
@@ -113,6 +125,13 @@ sections:
 
 - title: Endpoints
   rows:
+  - name: Endpoints get requests in turn.
+    defaults: ['Gateway API: Choice of an HTTP endpoint']
+    expect: {config: {choiceCount: null}}
+    differs:
+      HTTPRoute:
+        reason: The endpoint with the fewest open requests is preferred, so one that hangs gets few.
+        expect: {config: {choiceCount: 6}}
   - name: The healthy endpoints get all requests, however few they are.
     defaults: ['Endpoint selection: Most endpoints']
     expect: {config: {healthyPanicThreshold.value: '1.0'}}
