@@ -128,7 +128,9 @@ def test_only_trusted_proxies_state_the_client_address(site):
     ]
     forged = {"x-forwarded-for": client, "x-real-ip": "192.0.2.9", "x-forwarded-host": "forged", "forwarded": "for=192.0.2.9"}
     site.serve(*documents)
-    assert not {"x-real-ip", "x-forwarded-host", "forwarded"} & set(site.get("/", forged).echo["headers"])
+    received = site.get("/", forged).echo["headers"]
+    assert not {"x-real-ip", "forwarded"} & set(received)
+    assert received.get("x-forwarded-host") == (None if site.is_kuma else HOST)
     assert site.get("/", forged, source=STRANGER).echo["headers"]["x-forwarded-for"] == STRANGER
 
     site.serve(*documents, policy("ClientTrafficPolicy", "balancer", site.on_gateway(), clientAddress={"trustedSources": [BALANCER]}))

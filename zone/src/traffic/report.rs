@@ -14,12 +14,13 @@ const MAX_REQUESTS: u64 = 1 << 40;
 const MAX_DURATION_US: u64 = 1 << 48;
 /// The names that are not those of a route in the IR: none, and the routes that `zone/render` adds
 /// to a virtual host.
-const BUILTIN_ROUTES: [&str; 8] = [
+const BUILTIN_ROUTES: [&str; 9] = [
     "",
     "no-routes",
     "no-match",
     "misdirected",
     "acme-challenge",
+    "ambiguous-method",
     "ambiguous-path",
     "login",
     "not-enforced",

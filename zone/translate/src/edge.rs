@@ -142,7 +142,7 @@ impl ListenerEdge {
         } else if let Some((name, challenge)) = self.challenges.get_key_value(&*host.domain) {
             host.challenges.insert(name.clone(), challenge.clone());
         }
-        client::edit_headers(&self.client, port, host);
+        client::edit_headers(self, port, host);
     }
 
     /// Applies all policies to the matches of one route. `policies_of` returns those of the rule with an index.

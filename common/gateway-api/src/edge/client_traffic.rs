@@ -73,6 +73,7 @@ impl ResolvedClientTraffic {
                 access_log: first.access_log.or(second.access_log),
                 origins: Vec::new(),
                 sets_forwarded_headers: false,
+                omits_forwarded_host: false,
                 forwards_certificate: false,
                 http3_port: None,
             },

@@ -46,6 +46,9 @@ pub struct ClientSettings {
     /// Whether backends get `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`.
     #[serde(skip_serializing_if = "is_default")]
     pub sets_forwarded_headers: bool,
+    /// Whether a policy has turned off `X-Forwarded-Host`, which a Gateway sets by default.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omits_forwarded_host: bool,
     /// Whether backends get `X-Forwarded-Client-Cert`.
     #[serde(skip_serializing_if = "is_default")]
     pub forwards_certificate: bool,

@@ -151,7 +151,8 @@ pub struct ClientHeaders {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_size: Option<IntOrString>,
     /// `Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default
-    /// with `clientAddress`. `Remove` only removes those of untrusted clients.
+    /// with `clientAddress`. `Remove` only removes those of untrusted clients. Otherwise a Gateway sets only
+    /// `X-Forwarded-Host`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<ForwardedHeaders>,
 }

@@ -82,11 +82,9 @@ fn summary(explanation: &Explanation) -> String {
     match &explanation.outcome {
         RequestOutcome::Answered(reply) => format!("{} {}", reply.status, reply.reason),
         RequestOutcome::Forwarded(to) => {
-            let names = to
-                .headers
-                .iter()
-                .map(|line| &*line.name)
-                .filter(|name| !["x-kuma-tags", "x-forwarded-proto"].contains(name));
+            let names = to.headers.iter().map(|line| &*line.name).filter(|name| {
+                !["x-kuma-tags", "x-forwarded-host", "x-forwarded-proto"].contains(name)
+            });
             format!(
                 "forwarded {} [{}]",
                 to.path,
@@ -143,7 +141,7 @@ fn outcome_names_policy_that_denies() {
         (
             &[BALANCER],
             "/shop | from 10.0.0.1 | forwarded: a",
-            "forwarded /shop [forwarded x-real-ip x-forwarded-host x-forwarded-port]",
+            "forwarded /shop [forwarded x-real-ip x-forwarded-port]",
         ),
         (
             &[OFFICE],

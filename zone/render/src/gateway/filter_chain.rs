@@ -87,6 +87,11 @@ pub(super) fn http(
     request_rules::apply(&chain.client, context.gateway.http, &mut manager);
     if context.gateway.http.is_transparent {
         manager.stream_flush_timeout = wire::millis(FLUSH_TIMEOUT_MILLIS);
+        // Despite its name, this passes on all interim responses, such as Early Hints.
+        manager.proxy_100_continue = true;
+        let http1 = manager.http_protocol_options.get_or_insert_default();
+        http1.allow_custom_methods = true;
+        http1.enable_trailers = true;
     }
     if chain.is_on_demand() {
         manager

@@ -46,7 +46,11 @@ pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Ite
     });
     let guards = host.guards.paths.iter();
     let refusals = guards.map(|guard| ambiguous_path(host, guard));
-    challenges.chain(health).chain(refusals).chain(logins)
+    challenges
+        .chain(health)
+        .chain(refusals)
+        .chain(ambiguous_method(host))
+        .chain(logins)
 }
 
 /// The expression has no literal start, so each table of a path prefix and each list of a matcher tree
@@ -69,6 +73,27 @@ fn ambiguous_path(host: &ir::VirtualHost, guard: &PathGuard) -> Route {
         })),
         ..route
     }
+}
+
+/// Returns the route that refuses methods with lowercase letters, if the method decides whether a request
+/// is checked. Many frameworks convert the method to uppercase.
+fn ambiguous_method(host: &ir::VirtualHost) -> Option<Route> {
+    host.routes.iter().find(|route| {
+        route.matcher.method.is_some() && (!route.checks().is_empty() || route.rule.denies())
+    })?;
+    let mut route = without_policies(host, &host.domain, PathSpecifier::Prefix("/".to_owned()));
+    let lowercase = ValueMatch::Regex(".*[a-z].*".to_owned());
+    let headers = &mut route.r#match.as_mut()?.headers;
+    headers.push(route_match::header_matcher(":method", &lowercase));
+    Some(Route {
+        name: "ambiguous-method".to_owned(),
+        action: Some(Action::DirectResponse(DirectResponseAction {
+            status: PathGuard::STATUS.into(),
+            body: wire::inline("the method must be in uppercase\n"),
+            ..DirectResponseAction::default()
+        })),
+        ..route
+    })
 }
 
 /// Returns the route that has none of the host's policies, for the requests to `path` that are for

@@ -240,6 +240,7 @@ impl PortClients {
             sets_forwarded_headers: traffic
                 .sets_forwarded_headers
                 .unwrap_or_else(|| traffic.settings.trusted_proxies.is_some()),
+            omits_forwarded_host: traffic.sets_forwarded_headers == Some(false),
             forwards_certificate: traffic.forwards_certificate.unwrap_or(false),
             ..traffic.settings.clone()
         };
@@ -343,29 +344,30 @@ pub(super) fn replace_real_ip(settings: &ClientSettings, key: &mut [LimitKey]) {
 
 /// Adds the headers that the settings of a chain imply to one of its hosts. Only a trusted proxy can have
 /// sent those that are kept.
-pub(super) fn edit_headers(settings: &ClientSettings, port: u32, host: &mut ir::VirtualHost) {
-    if settings.sets_forwarded_headers {
-        let headers = [
-            (
-                "x-real-ip",
-                "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
-                HeaderAction::Set,
-            ),
-            (
-                "x-forwarded-host",
-                "%REQ(:AUTHORITY)%",
-                HeaderAction::AddIfAbsent,
-            ),
-            (
-                "x-forwarded-port",
-                &port.to_string(),
-                HeaderAction::AddIfAbsent,
-            ),
-        ];
-        host.request.values.extend(
-            headers
-                .into_iter()
-                .flat_map(|(name, value, action)| HeaderEdit::new(name, value, action)),
+pub(super) fn edit_headers(listener: &ListenerEdge, port: u32, host: &mut ir::VirtualHost) {
+    let settings = &listener.client;
+    let mut add = |name, value: &str, action| {
+        host.request
+            .values
+            .extend(HeaderEdit::new(name, value, action));
+    };
+    let sets_all = settings.sets_forwarded_headers;
+    if sets_all {
+        let address = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
+        add("x-real-ip", address, HeaderAction::Set);
+    }
+    if sets_all || listener.of_mesh.is_none() && !settings.omits_forwarded_host {
+        add(
+            "x-forwarded-host",
+            "%REQ(:AUTHORITY)%",
+            HeaderAction::AddIfAbsent,
+        );
+    }
+    if sets_all {
+        add(
+            "x-forwarded-port",
+            &port.to_string(),
+            HeaderAction::AddIfAbsent,
         );
     }
     if let Some(port) = settings.http3_port {

@@ -264,11 +264,25 @@ sections:
       - {send: GET /own%2Fa, status: 400}
       - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: foo'], status: 200, backend: {'upgrade: foo': 1}}
   - name: A nonstandard method or a non-ASCII URL gets a 400.
-    defaults: ['Requests and responses: Nonstandard methods', 'Requests and responses: Unencoded']
+    defaults: ['Requests and responses: Nonstandard methods', 'Requests and responses: Unencoded', 'Gateway API: Nonstandard methods']
     expect:
       requests:
       - {send: LIST $PATH, status: 400}
       - {send: 'GET $PATH?q=ü', status: 400}
+    differs:
+      HTTPRoute:
+        reason: Applications such as Vault have their own methods.
+        expect:
+          requests:
+          - {send: LIST $PATH, status: 200, backend: {'LIST /': 1}}
+          - {send: 'GET $PATH?q=ü', status: 400}
+  - name: A backend gets no `X-Forwarded-Host`.
+    defaults: ['Gateway API: `X-Forwarded-Host`']
+    expect: {requests: [{send: GET $PATH, status: 200, backend: {x-forwarded-host: 0}}]}
+    differs:
+      HTTPRoute:
+        reason: Applications build their URLs from it.
+        expect: {requests: [{send: GET $PATH, status: 200, backend: {x-forwarded-host: 1}}]}
   - name: Text is compressed, except in partial content and responses with an `ETag`.
     defaults: ['Requests and responses: Text, JSON', 'Requests and responses: Partial content', 'Gateway API: Compression']
     expect:
