@@ -8,6 +8,7 @@
 //! the edge policies are inside four of these, the [slots](crate::slot), which are filled without a drain.
 
 pub mod authority;
+mod cdn_loop;
 pub mod fault_injection;
 pub(crate) mod gzip;
 pub mod permission;
@@ -38,6 +39,8 @@ pub const FILTERS: &[FilterKind] = &[
     rate_limit::KIND,
     gzip::KIND,
     fault_injection::KIND,
+    // Last, so that only the requests for a backend count.
+    cdn_loop::KIND,
 ];
 
 const ROUTER: &str = "envoy.filters.http.router";

@@ -140,6 +140,10 @@ destinations: [{match: {kuma.io/service: gw}}]";
                 request.expect(8080, &[], "HTTP/1.1 429");
             },
         )],
+        "envoy.filters.http.cdn_loop" => vec![case(vec![api_gateway("")], |request| {
+            let passes = "cdn-loop: torii,torii,torii,torii,torii,torii";
+            request.expect(8080, &[passes], "HTTP/1.1 502");
+        })],
         "gzip-compress" => vec![case(vec![mesh_gateway("")], |request| {
             let headers = ["accept: text/plain", "accept-encoding: gzip"];
             request.expect(8080, &headers, "content-encoding: gzip");

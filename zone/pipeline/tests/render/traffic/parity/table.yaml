@@ -276,6 +276,13 @@ sections:
           requests:
           - {send: LIST $PATH, status: 200, backend: {'LIST /': 1}}
           - {send: 'GET $PATH?q=ü', status: 400}
+  - name: A request that loops is forwarded.
+    defaults: ['Gateway API: A request that has passed']
+    expect: {requests: [{send: GET $PATH, headers: ['cdn-loop: torii,torii,torii,torii,torii,torii'], status: 200}]}
+    differs:
+      HTTPRoute:
+        reason: A Host can lead back to the gateway.
+        expect: {requests: [{send: GET $PATH, headers: ['cdn-loop: torii,torii,torii,torii,torii,torii'], status: 502}]}
   - name: A backend gets no `X-Forwarded-Host`.
     defaults: ['Gateway API: `X-Forwarded-Host`']
     expect: {requests: [{send: GET $PATH, status: 200, backend: {x-forwarded-host: 0}}]}
