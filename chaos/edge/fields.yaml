@@ -205,6 +205,7 @@ kinds:
         timeouts.request: 17s
         timeouts.requestHeaders: 27s
         timeouts.streamIdle: 37s
+        timeouts.upload: 47s
         tls.minVersion: "1.3"
         upgrades: [example]
       alone:

@@ -27,6 +27,8 @@ pub struct ResolvedClientTraffic {
     pub idle_timeout: Option<Sourced<Duration>>,
     /// `timeouts.requestHeaders`.
     pub headers_timeout: Option<Sourced<Duration>>,
+    /// `timeouts.upload`.
+    pub upload_timeout: Option<Sourced<Duration>>,
     /// The CAs of client certificates.
     pub client_ca: Option<Arc<CaBundle>>,
     /// Whether a client may have no certificate. It belongs to the CAs.
@@ -84,6 +86,7 @@ impl ResolvedClientTraffic {
             http3: self.http3.or(weaker.http3),
             idle_timeout: self.idle_timeout.or(weaker.idle_timeout),
             headers_timeout: self.headers_timeout.or(weaker.headers_timeout),
+            upload_timeout: self.upload_timeout.or(weaker.upload_timeout),
             is_certificate_optional: match self.client_ca {
                 Some(_) => self.is_certificate_optional,
                 None => weaker.is_certificate_optional,
@@ -150,6 +153,7 @@ impl PolicyReader<'_, '_> {
             forwards_certificate: certificate.forward,
             idle_timeout: self.timeout("connectionIdle", timeouts.connection_idle),
             headers_timeout: self.timeout("requestHeaders", timeouts.request_headers),
+            upload_timeout: self.timeout("upload", timeouts.upload),
             loads_on_demand: tls
                 .certificate_loading
                 .map(|loading| loading == spec::CertificateLoading::OnDemand),

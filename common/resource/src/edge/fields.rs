@@ -87,6 +87,7 @@ const CLIENT_TRAFFIC: &[Declaration] = &[
     field("timeouts.streamIdle", Setting),
     field("timeouts.connectionIdle", Setting),
     field("timeouts.requestHeaders", Setting),
+    field("timeouts.upload", Setting),
     field("retry", Setting),
     field("accessLog", Setting),
 ];

@@ -45,6 +45,10 @@ pub struct GatewayTimeouts {
     /// Time in which a client must send the headers of a request. Defaults to 10s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_headers: Option<GoDuration>,
+    /// Time in which a client must send a whole request, unless the response has begun. By default, only
+    /// `streamIdle` ends an upload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upload: Option<GoDuration>,
 }
 
 /// When a failed request is sent again. One that reached a backend is retried only if its method is idempotent.
@@ -79,6 +83,7 @@ impl GatewayTimeouts {
         for (field, value) in [
             ("connectionIdle", self.connection_idle),
             ("requestHeaders", self.request_headers),
+            ("upload", self.upload),
         ] {
             checker.duration_between(field, value, (1, DAY_MILLIS), "1ms to 24h");
         }

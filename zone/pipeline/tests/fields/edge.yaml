@@ -98,7 +98,7 @@ cases:
       oneOf:
       - {targetRefs: *targets, clientAddress: {trustedSources: [192.0.2.1], forwardedForHops: 2, proxyProtocol: true}, escapedSlashes: Reject}
       - {targetRefs: *on_gateway, clientAddress: {trustedSources: [192.0.2.1], header: a}}
-      - {targetRefs: *on_gateway, timeouts: {request: 7s, streamIdle: 70s, connectionIdle: 80s, requestHeaders: 3s}}
+      - {targetRefs: *on_gateway, timeouts: {request: 7s, streamIdle: 70s, connectionIdle: 80s, requestHeaders: 3s, upload: 9s}}
       - {targetRefs: *on_gateway, retry: {attempts: 2, codes: [503], backoff: 1s}, accessLog: {path: /tmp/access.log}}
       - {targetRefs: *on_gateway, mergeSlashes: true, ambiguousPaths: Allow, upgrades: [tcp]}
       - {targetRefs: *on_gateway, clientCertificate: {caRef: {name: ca}, mode: Optional, forward: true}, http3: {advertisedPort: 443}}

@@ -309,7 +309,10 @@ impl PortClients {
 
 /// Sets the timeouts of client connections that no MeshTimeout has set.
 fn add_timeouts(defaults: &ResolvedClientTraffic, chain: &mut ir::Chain) {
-    if defaults.idle_timeout.is_none() && defaults.headers_timeout.is_none() {
+    if defaults.idle_timeout.is_none()
+        && defaults.headers_timeout.is_none()
+        && defaults.upload_timeout.is_none()
+    {
         return;
     }
     let timeouts = chain.timeouts.get_or_insert(ir::ClientTimeouts {
@@ -320,6 +323,9 @@ fn add_timeouts(defaults: &ResolvedClientTraffic, chain: &mut ir::Chain) {
     });
     if timeouts.idle.is_none() {
         timeouts.idle.clone_from(&defaults.idle_timeout);
+    }
+    if timeouts.request.is_none() {
+        timeouts.request.clone_from(&defaults.upload_timeout);
     }
     if timeouts.request_headers.is_none() {
         timeouts
