@@ -3,9 +3,9 @@
 //! All references are resolved and permitted, and all values are ones that Envoy accepts. Maps are
 //! persistent and unchanged entries keep their `Arc`, so a consumer can `diff` two versions.
 
+mod backends;
 mod listeners;
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +16,12 @@ use torii_ir::{self as ir, HeaderEdits, PathRewrite, ResourceRef, Source};
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::acceptance::intersection;
 pub use torii_resource::gateway_api::matches::ResolvedMatch;
-use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{CorsFilter, NamespacedName, SourceMeta};
 
 use crate::edge::AttachedPolicy;
-use crate::failover::{FailoverScope, ResolvedFailover, ServiceZones};
+use crate::failover::ResolvedFailover;
 
+pub use backends::{BackendUse, ResolvedBackendTls, ResolvedService, ServicePortUse};
 pub use listeners::{ListenerChange, ListenerId, ResolvedListeners};
 
 /// An accepted Gateway, with the listeners of its ListenerSets.
@@ -334,118 +335,4 @@ pub enum BackendTarget {
     /// A reference that is invalid or not permitted, or a Service whose BackendTLSPolicy is invalid.
     /// Its share of requests fails with 500, of connections is closed, and of datagrams is dropped.
     Invalid,
-}
-
-/// The protocol that a route speaks to a backend.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum BackendUse {
-    /// HTTP/1.1, unless the backend declares HTTP/2.
-    Http,
-    /// HTTP/2.
-    Grpc,
-    /// Opaque bytes that a BackendTLSPolicy applies to.
-    Tcp,
-    /// The TLS connections of clients, which a BackendTLSPolicy does not apply to.
-    TlsPassthrough,
-    /// Datagrams.
-    Udp,
-}
-
-/// A port of a Service or host, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ServicePortUse {
-    /// The Service. Without a namespace, the DNS name, IP address or socket path of a host.
-    pub service: NamespacedName,
-    /// The port of the Service. 0 for a Unix socket.
-    pub port: u32,
-    /// The protocol of the routes.
-    pub usage: BackendUse,
-    /// Whose policy limits its failover.
-    pub scope: FailoverScope,
-}
-
-impl ServicePortUse {
-    /// Creates the use of a port whose failover only the Gateway limits. It sorts before the others.
-    pub const fn new(service: NamespacedName, port: u32, usage: BackendUse) -> Self {
-        Self {
-            service,
-            port,
-            usage,
-            scope: FailoverScope::Gateway,
-        }
-    }
-
-    /// Returns whether this is a backend of the kind `Host`.
-    pub fn is_host(&self) -> bool {
-        self.service.namespace.is_empty()
-    }
-
-    /// Returns the `kuma.io/service` of the port, which policies select and which its sidecars have
-    /// as their identity.
-    pub fn mesh_name(&self) -> String {
-        let NamespacedName { namespace, name } = &self.service;
-        if self.is_host() {
-            return format!("{name}_host_{}", self.port);
-        }
-        format!("{name}_{namespace}_svc_{}", self.port)
-    }
-
-    /// The inverse of [`Self::mesh_name`].
-    pub fn from_mesh_name(name: &str, usage: BackendUse) -> Option<Self> {
-        let (rest, port) = name.rsplit_once('_')?;
-        let (name, namespace) = match rest.rsplit_once('_')? {
-            (host, "host") => (host, ""),
-            (service, "svc") => service.split_once('_')?,
-            _ => return None,
-        };
-        let service = NamespacedName::new(namespace, name);
-        Some(Self::new(service, port.parse().ok()?, usage))
-    }
-}
-
-impl fmt::Display for ServicePortUse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.service, self.port)
-    }
-}
-
-/// A port of a Service with its endpoints.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResolvedService {
-    /// The port in the BackendService, or the policy if only other zones have the Service.
-    pub source: Source,
-    /// Whether `appProtocol` declares HTTP/2.
-    pub is_http2: bool,
-    /// Set if a BackendTLSPolicy applies.
-    pub tls: Option<Arc<ResolvedBackendTls>>,
-    /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
-    pub endpoints: Vec<BackendEndpoint>,
-    /// The name and the port of a host or an `ExternalName` Service. They replace `endpoints`.
-    pub external_address: Option<(String, u32)>,
-    /// What the Service asks of kube-proxy: the path and the warning of each field.
-    pub ignored: Vec<(&'static str, &'static str)>,
-    /// Whether the Gateway's failover port leads to it.
-    pub is_offered: bool,
-    /// Set if other zones may serve it.
-    pub failover: Option<Box<ServiceZones>>,
-}
-
-/// A valid BackendTLSPolicy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResolvedBackendTls {
-    /// The policy's `spec.validation`.
-    pub source: Source,
-    /// The SNI.
-    pub hostname: String,
-    /// `None` selects the trust store of the proxy's host.
-    pub ca: Option<Arc<CaBundle>>,
-    /// Whether any certificate is accepted.
-    pub skips_verification: bool,
-    /// The certificate must have one of these DNS names or one of `uris`. If the policy lists
-    /// neither, this is `hostname`.
-    pub dns_names: Vec<String>,
-    /// The accepted URIs.
-    pub uris: Vec<String>,
-    /// The policy's `spec.options`, if it has any. They are only reported.
-    pub options: Option<Source>,
 }
