@@ -1,5 +1,7 @@
 //! Resolves the backends of routes.
 
+mod pool;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,7 +16,7 @@ use crate::backend_tls::{TlsPolicyTable, backend_name};
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
 use crate::failover::{FailoverScope, why_unsupported};
-use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
+use crate::model::{BackendTarget, BackendUse, ResolvedHost, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
 use crate::parent::RouteParent;
 use crate::reference::{ApiFailure, ObjectReader, placeholder};
@@ -111,6 +113,7 @@ impl RouteBackends<'_, '_> {
             port,
             usage,
             scope: self.scope.clone(),
+            tls_policy: None,
         };
         if used.is_host() {
             return Err(not_found("a Service needs a namespace".to_owned()));
@@ -225,6 +228,7 @@ impl RouteBackends<'_, '_> {
             port,
             usage,
             scope: self.scope.clone(),
+            tls_policy: None,
         });
         self.used.insert(target.clone());
         Ok(target)
@@ -407,15 +411,15 @@ pub(crate) fn local_service(
 ) -> Option<ResolvedService> {
     let assumed = BackendPort::default();
     let service = objects.services.find(&used.service, false);
-    let external_name = match service {
-        _ if used.is_host() => Some(used.service.name.to_string()),
-        service => service.and_then(|service| service.spec.external_name.clone()),
-    };
+    let external_name = service.and_then(|service| service.spec.external_name.clone());
+    let mut hosts = Vec::new();
+    for (name, port) in used.hosts() {
+        let host = placeholder(api::HOST_KIND, &NamespacedName::new("", &name));
+        let source = host.field("name");
+        hosts.push(ResolvedHost { source, name, port });
+    }
     let (source, port) = match service {
-        _ if used.is_host() => (
-            placeholder(api::HOST_KIND, &used.service).field("name"),
-            &assumed,
-        ),
+        _ if used.is_host() => (hosts.first()?.source.clone(), &assumed),
         Some(service) if external_name.is_some() => {
             let port = find_port(&service.spec, used).map_or(&assumed, |(_, port)| port);
             (service.field("spec.externalName"), port)
@@ -430,6 +434,11 @@ pub(crate) fn local_service(
         ),
         None => return None,
     };
+    hosts.extend(external_name.map(|name| ResolvedHost {
+        source: source.clone(),
+        name,
+        port: used.port,
+    }));
     let policy = if takes_policy(used.usage) {
         policies.of_port(&used.service, &port.name)
     } else {
@@ -459,7 +468,7 @@ pub(crate) fn local_service(
         ),
         tls: policy.map(|policy| policy.tls.clone()).transpose().ok()?,
         endpoints,
-        external_address: external_name.map(|host| (host, used.port)),
+        hosts,
         is_offered: false,
         failover: None,
     })

@@ -278,7 +278,7 @@ impl FailoverTable {
                 is_http2: offers.as_ref()?.1.first()?.1.http2,
                 tls: None,
                 endpoints: Vec::new(),
-                external_address: None,
+                hosts: Vec::new(),
                 ignored: Vec::new(),
                 is_offered: false,
                 failover: None,

@@ -34,9 +34,9 @@ pub use budget::{OverBudget, names_foreign_parent, rendered_cost};
 pub use failover::{FailoverScope, RemoteZone, ResolvedFailover, ServiceZones};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerChange, ListenerId, ListenerProtocol,
-    ResolvedBackend, ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener,
-    ResolvedListeners, ResolvedMatch, ResolvedMirror, ResolvedRedirect, ResolvedRetry,
-    ResolvedRoute, ResolvedRule, ResolvedService, RouteKind, ServicePortUse,
+    ResolvedBackend, ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedHost,
+    ResolvedListener, ResolvedListeners, ResolvedMatch, ResolvedMirror, ResolvedRedirect,
+    ResolvedRetry, ResolvedRoute, ResolvedRule, ResolvedService, RouteKind, ServicePortUse,
 };
 pub use parent::{ParentListener, RouteAttacher};
 pub use resolver::{

@@ -21,7 +21,7 @@ use torii_resource::gateway_api::{CorsFilter, NamespacedName, SourceMeta};
 use crate::edge::AttachedPolicy;
 use crate::failover::ResolvedFailover;
 
-pub use backends::{BackendUse, ResolvedBackendTls, ResolvedService, ServicePortUse};
+pub use backends::{BackendUse, ResolvedBackendTls, ResolvedHost, ResolvedService, ServicePortUse};
 pub use listeners::{ListenerChange, ListenerId, ResolvedListeners};
 
 /// An accepted Gateway, with the listeners of its ListenerSets.
@@ -305,7 +305,7 @@ pub struct ResolvedBackend {
     pub index: usize,
     /// Where the traffic goes.
     pub target: BackendTarget,
-    /// From 1 to 1,000,000.
+    /// From 1 to 1,000,000 for each reference that it stands for.
     pub weight: u32,
     /// Edits of the requests to this backend, after those of the rule.
     pub request: HeaderEdits,

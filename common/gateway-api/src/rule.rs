@@ -128,6 +128,7 @@ impl CheckedRules {
                 rule.policies = attached.into();
             }
         }
+        backends.finish(&mut checked.rules);
         checked
     }
 

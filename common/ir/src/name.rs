@@ -55,6 +55,14 @@ pub fn service_of_cluster(cluster: &str) -> &str {
     }
 }
 
+/// Separates the members in the name of a pool of hosts. No member has it in its own.
+pub const POOL_SEPARATOR: char = ',';
+
+/// Returns the service of a cluster, or each member if it is a pool of hosts.
+pub fn backends_of_cluster(cluster: &str) -> impl Iterator<Item = &str> {
+    service_of_cluster(cluster).split(POOL_SEPARATOR)
+}
+
 /// Returns the name of the route configuration that Envoy gets for one domain of a route table with
 /// many hosts. All wildcard domains share the one for [`ANY_HOST`].
 pub fn host_route_table(table: &str, domain: &str) -> String {

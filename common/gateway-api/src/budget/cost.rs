@@ -223,8 +223,18 @@ impl RouteCost {
             self.served = self.served.plus(of_value(&json!(rule.backend_refs)));
             self.backends
                 .extend(rule.backend_refs.iter().map(backend_name));
+            self.add_pools(rule.backend_refs.iter());
             self.rules.push((rule.name.clone(), 1));
         }
+    }
+
+    /// Adds a cluster for every two Hosts of a rule, which is the most pools that they can form.
+    fn add_pools<'a>(&mut self, backends: impl Iterator<Item = &'a api::BackendRef>) {
+        let hosts: Vec<_> = backends
+            .filter(|spec| spec.kind.as_deref() == Some(api::HOST_KIND))
+            .collect();
+        self.backends
+            .extend((0..hosts.len() / 2).map(|pool| json!([pool, hosts]).to_string()));
     }
 
     fn add_match(&mut self, spec: &Value, resolved: Option<ResolvedMatch>) {
@@ -282,6 +292,7 @@ impl RouteCost {
         self.may_refuse |= api::acceptance::may_refuse(filters, backends);
         self.backends
             .extend(backends.iter().map(|spec| backend_name(&spec.backend)));
+        self.add_pools(backends.iter().map(|spec| &spec.backend));
         let mut action = of_value(&json!(filters));
         // Backends that differ in their header edits each get those of the rule.
         if backends.iter().any(|spec| !spec.filters.is_empty()) {

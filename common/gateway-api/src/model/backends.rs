@@ -1,9 +1,11 @@
 //! The backends of a Gateway: how routes use each, and its endpoints.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use torii_ir::Source;
+use torii_ir::name::POOL_SEPARATOR;
 use torii_ir::tls::CaBundle;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::{BackendEndpoint, NamespacedName};
@@ -28,7 +30,8 @@ pub enum BackendUse {
 /// A port of a Service or host, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServicePortUse {
-    /// The Service. Without a namespace, the DNS name, IP address or socket path of a host.
+    /// The Service. Without a namespace, the DNS name, IP address or socket path of a host, or the name of a
+    /// [pool](Self::pool).
     pub service: NamespacedName,
     /// The port of the Service. 0 for a Unix socket.
     pub port: u32,
@@ -36,6 +39,8 @@ pub struct ServicePortUse {
     pub usage: BackendUse,
     /// Whose policy limits its failover.
     pub scope: FailoverScope,
+    /// The BackendTLSPolicy of a host. Unlike that of a Service, it depends on the route's namespace.
+    pub tls_policy: Option<Arc<ResourceKey>>,
 }
 
 impl ServicePortUse {
@@ -46,12 +51,47 @@ impl ServicePortUse {
             port,
             usage,
             scope: FailoverScope::Gateway,
+            tls_policy: None,
         }
     }
 
     /// Returns whether this is a backend of the kind `Host`.
     pub fn is_host(&self) -> bool {
         self.service.namespace.is_empty()
+    }
+
+    /// Returns the hosts of this backend together with those of `other`. Its [mesh name](Self::mesh_name) lists
+    /// theirs in order, so that all zones and rules give a pool the same name.
+    #[must_use]
+    pub(crate) fn pool(&self, other: &Self) -> Self {
+        let all: BTreeSet<_> = self.hosts().into_iter().chain(other.hosts()).collect();
+        let mut name = String::new();
+        let mut last_port = 0;
+        for (host, port) in all {
+            if !name.is_empty() {
+                name += &format!("_host_{last_port}{POOL_SEPARATOR}");
+            }
+            name += &host;
+            last_port = port;
+        }
+        Self {
+            service: NamespacedName::new("", &name),
+            port: last_port,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the name and port of a host, or of each member of a pool. Empty for a Service.
+    pub fn hosts(&self) -> Vec<(String, u32)> {
+        if !self.is_host() {
+            return Vec::new();
+        }
+        let name = self.mesh_name();
+        let members = name.split(POOL_SEPARATOR).filter_map(|member| {
+            let (host, port) = member.rsplit_once("_host_")?;
+            Some((host.to_owned(), port.parse().ok()?))
+        });
+        members.collect()
     }
 
     /// Returns the `kuma.io/service` of the port, which policies select and which its sidecars have
@@ -79,7 +119,15 @@ impl ServicePortUse {
 
 impl fmt::Display for ServicePortUse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.service, self.port)
+        if !self.is_host() {
+            return write!(f, "{}:{}", self.service, self.port);
+        }
+        let hosts: Vec<_> = self
+            .hosts()
+            .iter()
+            .map(|(host, port)| format!("{host}:{port}"))
+            .collect();
+        f.write_str(&hosts.join("+"))
     }
 }
 
@@ -94,14 +142,25 @@ pub struct ResolvedService {
     pub tls: Option<Arc<ResolvedBackendTls>>,
     /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
     pub endpoints: Vec<BackendEndpoint>,
-    /// The name and the port of a host or an `ExternalName` Service. They replace `endpoints`.
-    pub external_address: Option<(String, u32)>,
+    /// The hosts of a pool, or the one of an `ExternalName` Service. If there are any, they replace `endpoints`.
+    pub hosts: Vec<ResolvedHost>,
     /// What the Service asks of kube-proxy: the path and the warning of each field.
     pub ignored: Vec<(&'static str, &'static str)>,
     /// Whether the Gateway's failover port leads to it.
     pub is_offered: bool,
     /// Set if other zones may serve it.
     pub failover: Option<Box<ServiceZones>>,
+}
+
+/// An address that a proxy connects to without a Service's endpoints.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedHost {
+    /// The Host, or the field of the Service.
+    pub source: Source,
+    /// A DNS name, an IP address or the path of a Unix socket.
+    pub name: String,
+    /// 0 for a Unix socket.
+    pub port: u32,
 }
 
 /// A valid BackendTLSPolicy.

@@ -14,18 +14,21 @@ pub(crate) struct Backends {
     served: BTreeSet<BackendName>,
 }
 
-fn name_of(target: &BackendTarget) -> Option<BackendName> {
+/// Returns `None` for an invalid reference, which may be valid in a zone.
+fn names_of(target: &BackendTarget) -> Vec<Option<BackendName>> {
     match target {
         BackendTarget::Service(used) if used.is_host() => {
-            Some(BackendName::Host(used.service.name.to_string(), used.port))
+            let hosts = used.hosts().into_iter();
+            hosts
+                .map(|(name, port)| Some(BackendName::Host(name, port)))
+                .collect()
         }
-        BackendTarget::Service(used) => Some(BackendName::Service(used.to_string())),
+        BackendTarget::Service(used) => vec![Some(BackendName::Service(used.to_string()))],
         BackendTarget::Mesh(name, _) => {
             let (kind, name) = name.split_once('/').unwrap_or(("", name));
-            Some(BackendName::Mesh(kind.to_owned(), name.to_owned()))
+            vec![Some(BackendName::Mesh(kind.to_owned(), name.to_owned()))]
         }
-        // It may be valid in a zone.
-        BackendTarget::Invalid => None,
+        BackendTarget::Invalid => vec![None],
     }
 }
 
@@ -41,8 +44,14 @@ fn may_be_same(left: &BackendName, right: &BackendName) -> bool {
 
 impl Backends {
     pub(super) fn of(rule: &ResolvedRule) -> Self {
-        let served = rule.backends.iter().map(|backend| name_of(&backend.target));
-        let mirrors = rule.mirrors.iter().map(|mirror| name_of(&mirror.target));
+        let served = rule
+            .backends
+            .iter()
+            .flat_map(|backend| names_of(&backend.target));
+        let mirrors = rule
+            .mirrors
+            .iter()
+            .flat_map(|mirror| names_of(&mirror.target));
         let all: Option<_> = served.clone().chain(mirrors).collect();
         Self {
             all: all.unwrap_or_default(),

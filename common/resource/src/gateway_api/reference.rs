@@ -170,7 +170,7 @@ pub enum InvalidHost {
     Port,
     /// A Unix socket has an unusable path, or a port.
     #[error(
-        "needs an absolute path of at most {MAX_SOCKET_PATH} ASCII characters without spaces, and no port"
+        "needs an absolute path of at most {MAX_SOCKET_PATH} ASCII characters without spaces or commas, and no port"
     )]
     Socket,
 }
@@ -186,7 +186,9 @@ impl HostBackend {
         let address = if let Some(path) = rest.strip_prefix("unix:") {
             let is_valid = path.starts_with('/')
                 && path.len() <= MAX_SOCKET_PATH
-                && path.bytes().all(|byte| byte.is_ascii_graphic());
+                && path
+                    .bytes()
+                    .all(|byte| byte.is_ascii_graphic() && byte != b',');
             if !is_valid || port.is_some() {
                 return Err(InvalidHost::Socket);
             }

@@ -39,12 +39,11 @@ impl BackendHosts {
     }
 
     fn count(&mut self, service: &ResolvedService, change: i64) {
-        let Some(address) = &service.external_address else {
-            return;
-        };
-        match parse_ip(&address.0) {
-            Some(ip) => counts::add(&mut self.ips, &(ip, address.1), change),
-            None => counts::add(&mut self.names, address, change),
+        for host in &service.hosts {
+            match parse_ip(&host.name) {
+                Some(ip) => counts::add(&mut self.ips, &(ip, host.port), change),
+                None => counts::add(&mut self.names, &(host.name.clone(), host.port), change),
+            }
         }
     }
 

@@ -96,11 +96,10 @@ impl Index {
             .endpoints
             .iter()
             .any(|endpoint| (endpoint.address, endpoint.port) == (address.ip(), port));
-        let external = resolved.external_address.as_ref();
-        let is_external =
-            external.is_some_and(|(host, port)| self.matches_address(host, *port, address));
+        let mut hosts = resolved.hosts.iter();
+        let host = hosts.find(|host| self.matches_address(&host.name, host.port, address));
         let source = match &gateway.failover {
-            _ if exists || is_external => &resolved.source,
+            _ if exists || host.is_some() => host.map_or(&resolved.source, |host| &host.source),
             Some(failover) if remote.contains(&(address.ip(), port)) => &failover.source,
             _ => return None,
         };
@@ -108,10 +107,7 @@ impl Index {
             service: Arc::from(service),
             resource: source.resource.key(),
             port,
-            endpoint_count: (resolved.endpoints.len()
-                + usize::from(external.is_some())
-                + remote.len())
-            .max(1),
+            endpoint_count: (resolved.endpoints.len() + resolved.hosts.len() + remote.len()).max(1),
         })
     }
 

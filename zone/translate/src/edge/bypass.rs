@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use torii_ir::name::service_of_cluster;
+use torii_ir::name::backends_of_cluster;
 use torii_ir::{self as ir, Diagnostics};
 
 use crate::diagnostics::CachedDiagnostics;
@@ -195,7 +195,7 @@ impl DeliveryIndex {
 
 fn backends(route: &ir::Route) -> impl Iterator<Item = &str> {
     let clusters = route.rule.action.clusters();
-    clusters.map(|cluster| service_of_cluster(cluster))
+    clusters.flat_map(|cluster| backends_of_cluster(cluster))
 }
 
 /// Returns the different sets of checks that the forwarding routes of a host have.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_ir::edge::AccessCheck;
-use torii_ir::name::service_of_cluster;
+use torii_ir::name::backends_of_cluster;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Route, Source};
 use torii_protection::overlap::{
     covers_path, has_path, implies_conditions, is_narrower, is_within, may_overlap, wildcard_advice,
@@ -275,13 +275,12 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
     let check = route.checks().iter().find(|check| other.lacks(check))?;
     let withheld = route.rule.protection.iter();
     let withheld = withheld.flat_map(|protection| &protection.withheld_clusters);
-    let backends: Vec<_> = route.rule.action.clusters().chain(withheld).collect();
-    let is_backend = |cluster: &Arc<str>| {
-        let service = service_of_cluster(cluster);
-        backends
-            .iter()
-            .any(|backend| service_of_cluster(backend) == service)
-    };
+    let clusters = route.rule.action.clusters().chain(withheld);
+    let backends: Vec<_> = clusters
+        .flat_map(|name| backends_of_cluster(name))
+        .collect();
+    let is_backend =
+        |cluster: &Arc<str>| backends_of_cluster(cluster).any(|name| backends.contains(&name));
     reached.any(is_backend).then_some(&check.source)
 }
 

@@ -14,7 +14,7 @@ use torii_ir::{
 };
 use torii_resource::edge::ZoneList;
 use torii_resource::gateway_api::zone_identity;
-use torii_resource::tags::{Tags, ZONE};
+use torii_resource::tags::{SERVICE, Tags, ZONE};
 use torii_status_proto::status::v1::Severity;
 
 use super::{ApiInput, Secrets};
@@ -67,7 +67,16 @@ pub(super) fn of_rule<'a>(
 
 /// Returns the server name of a Service port, which is the one that a zone ingress knows it by.
 pub(super) fn server_name(input: ApiInput<'_>, used: &ServicePortUse) -> Option<String> {
-    sni::sni(&used.mesh_name(), &Tags::new(), &input.gateway.mesh).ok()
+    let mut name = used.mesh_name();
+    // The name of a pool can be too long for a server name.
+    if name.contains(ir::name::POOL_SEPARATOR) {
+        name = crate::upstream::name::cluster(
+            "pool",
+            &Tags::from([(SERVICE.to_owned(), name)]),
+            &Tags::from([("kind".to_owned(), "Host".to_owned())]),
+        );
+    }
+    sni::sni(&name, &Tags::new(), &input.gateway.mesh).ok()
 }
 
 /// Returns the failover port, without its clusters. Reports a mesh that cannot have one.

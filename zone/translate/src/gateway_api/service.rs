@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use torii_gateway_api::{BackendTarget, ResolvedBackendTls, ResolvedListener, ResolvedService};
+use torii_gateway_api::{
+    BackendTarget, ResolvedBackendTls, ResolvedHost, ResolvedListener, ResolvedService,
+};
 use torii_ir::tls::CaBundle;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
 use torii_resource::CompactMap;
@@ -32,54 +34,57 @@ pub(super) fn cluster(
         .tls
         .as_ref()
         .map(|tls| Arc::new(translate_tls(input, tls)));
-    let external = service.external_address.as_ref().filter(|(host, port)| {
-        let Some(why) = upstreams
+    let mut endpoints = Vec::new();
+    for ResolvedHost { source, name, port } in &service.hosts {
+        if let Some(why) = upstreams
             .local_addresses
-            .registered_loop_reason(host, *port)
-        else {
-            return true;
-        };
-        let location = ir::DiagnosticLocation {
-            xds_name: spec.name,
-            resource: &service.source.resource.key(),
-        };
-        let reason = format!("endpoint skipped: '{host}:{port}' {}", why.reason());
-        report.error(location, &*service.source.field, reason);
-        false
-    });
-    let upstream = match external {
-        Some((host, port)) => Upstream::External {
-            endpoints: vec![ir::ExternalEndpoint {
-                endpoint: ir::Endpoint {
-                    host: host.clone(),
-                    port: *port,
-                    weight: 1,
-                    tags: CompactMap::default(),
-                    source: service.source.clone(),
-                },
-                failover_order: 0,
-                tls: None,
-            }],
+            .registered_loop_reason(name, *port)
+        {
+            let location = ir::DiagnosticLocation {
+                xds_name: spec.name,
+                resource: &source.resource.key(),
+            };
+            let reason = format!("endpoint skipped: '{name}:{port}' {}", why.reason());
+            report.error(location, &*source.field, reason);
+            continue;
+        }
+        endpoints.push(ir::ExternalEndpoint {
+            endpoint: ir::Endpoint {
+                host: name.clone(),
+                port: *port,
+                weight: 1,
+                tags: CompactMap::default(),
+                source: source.clone(),
+            },
+            failover_order: 0,
+            tls: None,
+        });
+    }
+    let upstream = if !endpoints.is_empty() {
+        Upstream::External {
+            endpoints,
             ipv6: upstreams.ipv6,
             // A tenant must not get the names that only the gateway's host knows, or a thread for each name.
             system_resolver: !input.gateway.allows_external_name,
             service_tls: tls,
             failover_tls: None,
-        },
+        }
+    } else if tls.is_some() {
         // A sidecar would pass plaintext to an application that expects TLS.
-        None if tls.is_some() => Upstream::Service {
+        Upstream::Service {
             tls,
             sidecar_tls: None,
             failover_tls: None,
-        },
-        None => Upstream::Service {
+        }
+    } else {
+        Upstream::Service {
             tls: None,
             sidecar_tls: match cluster::mesh_upstream(upstreams, spec, report)? {
                 Upstream::Mesh { tls, .. } => tls,
                 Upstream::External { .. } | Upstream::Service { .. } => None,
             },
             failover_tls: None,
-        },
+        }
     };
     let mut cluster = cluster::with_policies(upstreams, spec, upstream, report);
     backend_traffic::add_defaults(&mut cluster);
