@@ -1,6 +1,7 @@
 //! Resolves the backends of routes.
 
 mod pool;
+mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,17 +10,19 @@ use torii_resource::gateway_api::{
     self as api, BackendPort, HostAddress, HostBackend, MeshBackend, NamespacedName, SourceMeta,
     parse_host,
 };
-use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
+
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
 use crate::backend_tls::{TlsPolicyTable, backend_name};
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
-use crate::failover::{FailoverScope, why_unsupported};
-use crate::model::{BackendTarget, BackendUse, ResolvedHost, ResolvedService, ServicePortUse};
-use crate::objects::ApiObjects;
+use crate::failover::FailoverScope;
+use crate::model::{BackendTarget, BackendUse, ServicePortUse};
+
 use crate::parent::RouteParent;
-use crate::reference::{ApiFailure, ObjectReader, placeholder};
+use crate::reference::{ApiFailure, ObjectReader};
+
+pub(crate) use service::{local_service, resolve_service};
 
 /// The service that a [`MeshBackend`] refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,9 +69,7 @@ impl RouteBackends<'_, '_> {
             reference.kind.as_deref().unwrap_or("Service"),
         ) {
             ("", "Service") => self.service(name, reference.port),
-            (api::EDGE_GROUP, kind @ api::HOST_KIND) => self
-                .reject_tls_policy(kind, &name)
-                .and_then(|()| self.host(reference)),
+            (api::EDGE_GROUP, api::HOST_KIND) => self.host(reference),
             (api::MESH_GROUP, kind) => self
                 .reject_tls_policy(kind, &name)
                 .and_then(|()| self.mesh_service(kind, name, reference.port)),
@@ -80,7 +81,7 @@ impl RouteBackends<'_, '_> {
         })
     }
 
-    /// Fails if a BackendTLSPolicy names a backend that is no Service, which would get plaintext.
+    /// Fails if a BackendTLSPolicy names a mesh service, which would get plaintext.
     fn reject_tls_policy(&mut self, kind: &str, name: &NamespacedName) -> Result<(), ApiFailure> {
         let backend = backend_name(&name.namespace, kind, &name.name);
         let policy = self.policies.of_service(&backend).next();
@@ -91,7 +92,7 @@ impl RouteBackends<'_, '_> {
             return Ok(());
         };
         let message = format!(
-            "BackendTLSPolicy {} asks for TLS to {kind} {}, and applies only to Services: see its status",
+            "BackendTLSPolicy {} asks for TLS to {kind} {}, and applies only to Services and Hosts: see its status",
             policy.meta.name, name.name
         );
         Err(ApiFailure::new("UnsupportedProtocol", message))
@@ -223,14 +224,25 @@ impl RouteBackends<'_, '_> {
                 ));
             }
         };
+        let backend = backend_name(&self.route.name.namespace, api::HOST_KIND, &name);
+        let mut policy = None;
+        if takes_policy(usage) {
+            policy = self.policies.of_port(&backend, &port.to_string());
+        }
+        self.reader
+            .inputs
+            .insert(ResolverInput::BackendTls(backend));
         let target = BackendTarget::Service(ServicePortUse {
             service: NamespacedName::new("", &name),
             port,
             usage,
             scope: self.scope.clone(),
-            tls_policy: None,
+            tls_policy: policy.map(|policy| Arc::new(policy.meta.key.clone())),
         });
         self.used.insert(target.clone());
+        if policy.is_some_and(|policy| policy.tls.is_err()) {
+            return Ok(BackendTarget::Invalid);
+        }
         Ok(target)
     }
 
@@ -382,94 +394,5 @@ fn find_port<'a>(
     let mut ports = service.ports.iter().enumerate();
     ports.find(|(_, port)| {
         port.port == used.port && port.protocol.as_deref().unwrap_or("TCP") == protocol
-    })
-}
-
-/// Returns a port of one Gateway with its endpoints and its failover, or `None` if no zone that may
-/// serve it has it or its BackendTLSPolicy is invalid.
-pub(crate) fn resolve_service(
-    (used, gateway): &(ServicePortUse, NamespacedName),
-    objects: &ApiObjects,
-    policies: &TlsPolicyTable,
-) -> Option<ResolvedService> {
-    let local = local_service(used, objects, policies);
-    let table = &objects.failover;
-    if !table.gateways.contains_key(gateway) || why_unsupported(used, objects, policies).is_some() {
-        return local;
-    }
-    if used.is_host() || objects.services.find(&used.service, false).is_some() {
-        table.complete(gateway, used, Some(local?))
-    } else {
-        table.complete(gateway, used, None).or(local)
-    }
-}
-
-pub(crate) fn local_service(
-    used: &ServicePortUse,
-    objects: &ApiObjects,
-    policies: &TlsPolicyTable,
-) -> Option<ResolvedService> {
-    let assumed = BackendPort::default();
-    let service = objects.services.find(&used.service, false);
-    let external_name = service.and_then(|service| service.spec.external_name.clone());
-    let mut hosts = Vec::new();
-    for (name, port) in used.hosts() {
-        let host = placeholder(api::HOST_KIND, &NamespacedName::new("", &name));
-        let source = host.field("name");
-        hosts.push(ResolvedHost { source, name, port });
-    }
-    let (source, port) = match service {
-        _ if used.is_host() => (hosts.first()?.source.clone(), &assumed),
-        Some(service) if external_name.is_some() => {
-            let port = find_port(&service.spec, used).map_or(&assumed, |(_, port)| port);
-            (service.field("spec.externalName"), port)
-        }
-        Some(service) => {
-            let (index, port) = find_port(&service.spec, used)?;
-            (service.field(format!("spec.ports[{index}]")), port)
-        }
-        None if objects.has_placeholders => (
-            placeholder("BackendService", &used.service).field("spec"),
-            &assumed,
-        ),
-        None => return None,
-    };
-    hosts.extend(external_name.map(|name| ResolvedHost {
-        source: source.clone(),
-        name,
-        port: used.port,
-    }));
-    let policy = if takes_policy(used.usage) {
-        policies.of_port(&used.service, &port.name)
-    } else {
-        None
-    };
-    let mut endpoints = port.endpoints.clone();
-    endpoints.retain(|endpoint| (1..=65_535).contains(&endpoint.port));
-    if endpoints.iter().any(|endpoint| !endpoint.is_terminating) {
-        endpoints.retain(|endpoint| !endpoint.is_terminating);
-    }
-    endpoints.sort();
-    endpoints.dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
-    let preferences = service.into_iter().flat_map(|service| {
-        [
-            (&service.spec.session_affinity, SERVICE_AFFINITY),
-            (&service.spec.traffic_distribution, SERVICE_DISTRIBUTION),
-        ]
-    });
-    Some(ResolvedService {
-        ignored: preferences
-            .filter_map(|(value, field)| value.as_ref().map(|_| (field.path, field.reason)))
-            .collect(),
-        source,
-        is_http2: matches!(
-            port.app_protocol.as_deref(),
-            Some("kubernetes.io/h2c" | "http2" | "grpc")
-        ),
-        tls: policy.map(|policy| policy.tls.clone()).transpose().ok()?,
-        endpoints,
-        hosts,
-        is_offered: false,
-        failover: None,
     })
 }

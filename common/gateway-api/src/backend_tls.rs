@@ -17,8 +17,9 @@ use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedTlsPolicy {
     pub(crate) meta: SourceMeta,
-    /// Services, each with the name of the port if the policy applies to only one.
+    /// Services and the [`backend_name`] of Hosts, each with the port if the policy applies to only one.
     pub(crate) targets: Vec<(NamespacedName, Option<String>)>,
+
     /// The other targets, each with its index. It cannot apply to them, so connections to them fail.
     unsupported: Vec<(usize, api::PolicyTarget)>,
     /// Connections to the targets fail while this is an error.
@@ -59,11 +60,15 @@ impl CheckedTlsPolicy {
             }))
         });
         let mut targets = Vec::new();
+
         let mut unsupported = Vec::new();
         for (index, target) in policy.spec.target_refs.iter().enumerate() {
             if target.is_service() {
                 let service = NamespacedName::new(namespace, &target.name);
                 targets.push((service, target.section_name.clone()));
+            } else if let Some((name, port)) = target.host() {
+                let host = backend_name(namespace, api::HOST_KIND, &name);
+                targets.push((host, port.map(|port| port.to_string())));
             } else {
                 unsupported.push((index, target.clone()));
             }
@@ -86,12 +91,12 @@ impl CheckedTlsPolicy {
             .chain(others.map(|(_, target)| backend_name(namespace, &target.kind, &target.name)))
     }
 
-    /// Returns an entry of the status for the first target that is no Service.
+    /// Returns an entry of the status for the first target that is no Service or Host.
     pub(crate) fn unsupported_ancestor(&self) -> Option<ParentStatus> {
         let (index, target) = self.unsupported.first()?;
         let message = format!(
             "spec.targetRefs[{index}].kind: {}; requests to {} {} fail",
-            api::PolicyTarget::NOT_A_SERVICE,
+            api::PolicyTarget::UNSUPPORTED,
             target.kind,
             target.name
         );
@@ -174,7 +179,7 @@ pub(crate) struct TlsPolicyTable {
 }
 
 impl TlsPolicyTable {
-    /// Adds, replaces or removes a policy. Returns the Services that either version targets.
+    /// Adds, replaces or removes a policy. Returns the backends that either version targets.
     pub(crate) fn put(
         &mut self,
         key: &ResourceKey,
@@ -240,7 +245,7 @@ impl TlsPolicyTable {
             }
             let winner = &self.oldest(service, port.as_deref())?.meta;
             let message = format!(
-                "the older BackendTLSPolicy {} applies to Service {service}",
+                "the older BackendTLSPolicy {} applies to {service}",
                 winner.name
             );
             (winner.key != policy.meta.key).then(|| ApiFailure::new("Conflicted", message))

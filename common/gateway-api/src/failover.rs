@@ -316,7 +316,7 @@ pub(crate) fn why_unsupported(
         Some("is used by a UDPRoute")
     } else if service.is_some_and(|service| service.spec.external_name.is_some()) {
         Some("is outside the zones")
-    } else if policies.of_service(&used.service).next().is_some() {
+    } else if used.tls_policy.is_some() || policies.of_service(&used.service).next().is_some() {
         Some("has a BackendTLSPolicy")
     } else {
         None

@@ -122,6 +122,8 @@ pub struct GatewayResolver {
     backends: OrdMap<NamespacedName, GatewayBackends>,
     /// The number of routes of each Gateway that use a port.
     service_users: OrdMap<ServiceUser, usize>,
+    /// The hosts and pools that have each BackendTLSPolicy.
+    tls_users: MultiMap<ResourceKey, ServiceUser>,
     mesh_lookups: MeshLookups,
     dirty_services: BTreeSet<NamespacedName>,
     /// The Gateway of each must be in `dirty_outputs`.
@@ -216,7 +218,7 @@ impl GatewayResolver {
         // Listener policies and routes both mark the Services that they use.
         self.update_routes(mesh, &mut changes);
         for service in std::mem::take(&mut self.dirty_services) {
-            self.update_service(&service);
+            self.update_service(&service, &mut policies);
             policies.extend(
                 self.policies
                     .of_service(&service)
@@ -314,6 +316,10 @@ impl GatewayResolver {
             self.listener_policy_inputs.invalidate(&input);
             self.dirty_services.insert(service);
         }
+        // The routes find the policy of a host, and its name is not among those above.
+        let users = self.tls_users.get(key);
+        self.dirty_services
+            .extend(users.map(|(used, _)| used.service.clone()));
     }
 
     fn users_of(&self, service: &NamespacedName) -> impl Iterator<Item = &ServiceUser> {
@@ -325,9 +331,14 @@ impl GatewayResolver {
         users.take_while(move |(used, _)| used.service == *service)
     }
 
-    /// Updates the ports of a Service in the Gateways that use them.
-    fn update_service(&mut self, service: &NamespacedName) {
+    /// Updates the ports of a Service in the Gateways that use them. Adds the BackendTLSPolicies of a host to `policies`.
+    fn update_service(&mut self, service: &NamespacedName, policies: &mut BTreeSet<ResourceKey>) {
         for user in self.users_of(service).cloned().collect::<Vec<_>>() {
+            if let Some(key) = user.0.tls_policy.as_deref() {
+                let is_used = self.service_users.get(&user) != Some(&0);
+                self.tls_users.set(key.clone(), user.clone(), is_used);
+                policies.insert(key.clone());
+            }
             let resolved = if self.service_users.get(&user) == Some(&0) {
                 self.service_users.remove(&user);
                 None
@@ -361,7 +372,7 @@ impl GatewayResolver {
             let users = policy
                 .targets
                 .iter()
-                .flat_map(|(service, _)| self.users_of(service));
+                .flat_map(|(service, _)| self.users_of(service)).chain(self.tls_users.get(key));
             // For each Gateway, whether the policy applies to one of its uses.
             let mut gateways: BTreeMap<_, bool> = BTreeMap::new();
             for (used, gateway) in users {

@@ -178,26 +178,27 @@ fn endpoint_change_leaves_routes_unchanged_and_prefers_ready_endpoints() {
 }
 
 #[test]
-fn backend_tls_policy_for_other_kind_is_error_and_closes_only_its_namespace() {
-    for target in [
-        "group: torii.io, kind: Host, name: app.internal".to_owned(),
-        format!("group: kuma.io, kind: MeshService, name: {MESH_SERVICE}"),
+fn backend_tls_policy_that_cannot_apply_closes_only_its_namespace() {
+    let host = "group: torii.io, kind: Host, name: app.internal";
+    let service = format!("group: kuma.io, kind: MeshService, name: {MESH_SERVICE}");
+    let missing_ca = "caCertificateRefs: [{kind: ConfigMap, name: missing}]";
+    for (target, port, trust, reason) in [
+        (host, ", port: 443", missing_ca, "NoValidCACertificate"),
+        (&service, "", "wellKnownCACertificates: System", "Invalid"),
     ] {
         for (id, is_closed) in [
             ("BackendTLSPolicy sales/tls", true),
             ("BackendTLSPolicy other/tls", false),
         ] {
             let mut zone = zone();
-            let port = if target.contains("Host") {
-                ", port: 443"
-            } else {
-                ""
-            };
             zone.put(ROUTE, &route_to(&format!("{{{target}{port}}}")));
             let is_invalid =
                 |zone: &Zone| zone.route().rules[0].backends[0].target == BackendTarget::Invalid;
-            zone.put(id, &format!("targetRefs: [{{{target}}}]\nvalidation: {{hostname: app.internal, wellKnownCACertificates: System}}"));
-            assert_eq!(zone.condition(id, ACCEPTED).reason, "Invalid");
+            let validation = format!("validation: {{hostname: app.internal, {trust}}}");
+            zone.put(id, &format!("targetRefs: [{{{target}}}]\n{validation}"));
+            if is_closed {
+                assert_eq!(zone.condition(id, ACCEPTED).reason, reason);
+            }
             assert_eq!(is_invalid(&zone), is_closed, "{id}: {target}");
             zone.remove(id);
             assert!(!is_invalid(&zone), "{target}");

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, SourceMeta, descriptor, group_of};
+use super::{
+    EDGE_GROUP, HOST_KIND, HostAddress, HostBackend, ObjectRef, SourceMeta, descriptor, group_of,
+};
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor};
 use crate::validation::check_spec;
@@ -70,11 +72,11 @@ pub struct GrantTo {
     pub name: Option<String>,
 }
 
-/// Makes Gateways connect to a Service with TLS.
+/// Makes Gateways connect to a Service or Host with TLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BackendTLSPolicy {
-    /// Services in the same namespace. Required.
+    /// Services in the same namespace, or the Hosts of its routes. Required.
     pub target_refs: Vec<PolicyTarget>,
     /// The requirements for the backend's certificate. Required.
     pub validation: BackendValidation,
@@ -92,30 +94,49 @@ impl JsonKind for BackendTLSPolicy {
     fn validate_strict(spec: &Self, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             checker.each("targetRefs", &spec.target_refs, |target, checker| {
-                checker.reject_if(!target.is_service(), "kind", PolicyTarget::NOT_A_SERVICE);
+                let is_supported = target.is_service() || target.host().is_some();
+                checker.reject_if(!is_supported, "kind", PolicyTarget::UNSUPPORTED);
             });
         })
     }
 }
 
-/// A Service, or one of its ports.
+/// A Service or Host, or one of its ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PolicyTarget {
-    /// The empty string, for the core group. Required.
+    /// The empty string for a Service, or `torii.io` for a Host. Required.
     pub group: String,
-    /// `Service`. Required.
+    /// `Service` or `Host`. Required.
     pub kind: String,
-    /// Name of the Service. Required.
+    /// Name of the Service or Host. Required.
     pub name: String,
-    /// Name of the port. By default all ports.
+    /// Name of a Service's port, or the number of a Host's. By default all ports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
 }
 
 impl PolicyTarget {
     /// Why a policy cannot apply to any other target, with the fix.
-    pub const NOT_A_SERVICE: &str = "must be Service, with the empty group. For TLS to any other backend, route to a MeshExternalService that has tls";
+    pub const UNSUPPORTED: &str = "must be Service with the empty group, or Host with the group torii.io, the name of the backendRef and at most a port number in sectionName. For TLS to a mesh service, route to a MeshExternalService that has tls";
+
+    /// Returns the DNS name, IP address or socket path of a Host, and its port if the target has one.
+    pub fn host(&self) -> Option<(String, Option<u16>)> {
+        if self.group != EDGE_GROUP || self.kind != HOST_KIND {
+            return None;
+        }
+        let port = self
+            .section_name
+            .as_deref()
+            .map(str::parse::<u16>)
+            .transpose()
+            .ok()?;
+        let parsed = HostBackend::parse(&self.name, port.map(u64::from))
+            .or_else(|_| HostBackend::parse(&self.name, Some(port.unwrap_or(1).into())));
+        match parsed.ok()?.address {
+            HostAddress::Tcp(name, _) | HostAddress::Unix(name) => Some((name, port)),
+        }
+    }
 
     /// Returns whether the target is a Service.
     pub fn is_service(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Builds the transport sockets of the cluster of a Kubernetes Service.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_ir as ir;
@@ -20,7 +21,15 @@ use crate::tls::secret;
 /// Builds the socket of a BackendTLSPolicy. `system_ca` is the path of the trust store on the proxy's
 /// host. ALPN is not set, so Envoy offers the cluster's HTTP version.
 pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
-    let dns_names = tls.dns_names.iter().map(|name| (SanType::Dns, name));
+    let is_address = |name: &str| name.parse::<IpAddr>().is_ok();
+    let dns_names = tls.dns_names.iter().map(|name| {
+        let kind = if is_address(name) {
+            SanType::IpAddress
+        } else {
+            SanType::Dns
+        };
+        (kind, name)
+    });
     let names = dns_names
         .chain(tls.uris.iter().map(|uri| (SanType::Uri, uri)))
         .map(|(san_type, name)| context::san_matcher(san_type, MatchPattern::Exact(name.clone())));
@@ -45,7 +54,12 @@ pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
             validation_context_type: (!tls.skips_verification).then_some(validation),
             ..CommonTlsContext::default()
         }),
-        sni: tls.sni.clone(),
+        // An address is no server name (RFC 6066 §3).
+        sni: if is_address(&tls.sni) {
+            String::new()
+        } else {
+            tls.sni.clone()
+        },
         ..UpstreamTlsContext::default()
     };
     let secrets = tls.ca.iter().chain(&tls.client_certificate);

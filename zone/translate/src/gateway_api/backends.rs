@@ -66,6 +66,11 @@ pub(crate) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
             FailoverScope::Excluded => Some("-".to_owned()),
         };
         variant.extend(zones.map(|zones| ("zones".to_owned(), zones)));
+        variant.extend(
+            port.tls_policy
+                .as_ref()
+                .map(|key| ("tls".to_owned(), key.name.clone())),
+        );
     }
     let destination = destination(backend)?;
     Some(name::cluster(name::service(&destination)?, &destination, &variant).into())
