@@ -186,6 +186,27 @@ kinds:
         validation.caCertificateRefs.0.kind: Secret
         validation.caCertificateRefs.0.namespace: other
 
+  BackendTrafficPolicy:
+    - set:
+        limits.maxConnections: 11
+        limits.maxPendingRequests: 12
+        limits.maxRequests: 13
+        timeouts.connect: 3s
+        timeouts.connectionIdle: 7s
+    # The default depends on the protocol.
+    - base: {loadBalancer: RoundRobin}
+      set: {loadBalancer: LeastRequest}
+    - base: {healthCheck: {path: /ready}}
+      set:
+        healthCheck.healthyThreshold: 3
+        healthCheck.hostname: check.example.com
+        healthCheck.interval: 7s
+        healthCheck.path: /health
+        healthCheck.statuses: [202]
+        healthCheck.timeout: 3s
+        healthCheck.unhealthyThreshold: 4
+    - base: {healthCheck: {}}
+      set: {healthCheck.grpcService: shop}
   BodyLimitPolicy:
     - set: {maxRequestSize: 1Mi}
     - {base: {maxRequestSize: 1Mi}, alone: *exemptions}

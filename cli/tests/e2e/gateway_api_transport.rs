@@ -295,6 +295,16 @@ async fn replaced_ca_ends_open_backend_connections() {
         ))
         .await;
     fixture.set_route("HTTPRoute", "a").await;
+    // The connections must stay open, and each retry of a failed request would wait.
+    for (kind, settings) in [
+        ("BackendTrafficPolicy", "timeouts: {connectionIdle: 1h}"),
+        ("ClientTrafficPolicy", "retry: {attempts: 0}"),
+    ] {
+        let spec = format!("{{targetRefs: [{{kind: Gateway, name: edge}}], {settings}}}");
+        fixture
+            .apply(&format!("type: {kind}\nname: a.ns\nspec: {spec}"))
+            .await;
+    }
     let get = || fixture.get(HTTP_PORT, "/page");
     wait_for("trusted", get).await;
 

@@ -19,10 +19,11 @@ pub const KINDS: [&str; 10] = [
 ];
 
 /// The kinds of the group `torii.io` that extend Gateway API: the edge policies (decision 041).
-pub const EDGE_KINDS: [&str; 12] = [
+pub const EDGE_KINDS: [&str; 13] = [
     "ACMECertificate",
     "AuthenticationPolicy",
     "AuthorizationPolicy",
+    "BackendTrafficPolicy",
     "BodyLimitPolicy",
     "CORSPolicy",
     "ClientTrafficPolicy",

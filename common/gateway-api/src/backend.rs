@@ -115,6 +115,7 @@ impl RouteBackends<'_, '_> {
             usage,
             scope: self.scope.clone(),
             tls_policy: None,
+            traffic: None,
         };
         if used.is_host() {
             return Err(not_found("a Service needs a namespace".to_owned()));
@@ -238,6 +239,7 @@ impl RouteBackends<'_, '_> {
             usage,
             scope: self.scope.clone(),
             tls_policy: policy.map(|policy| Arc::new(policy.meta.key.clone())),
+            traffic: None,
         });
         self.used.insert(target.clone());
         if policy.is_some_and(|policy| policy.tls.is_err()) {

@@ -4,6 +4,7 @@
 
 pub(crate) mod acme;
 mod authentication;
+mod backend_traffic;
 pub(crate) mod challenges;
 pub(crate) mod check;
 mod client_traffic;
@@ -33,6 +34,7 @@ use torii_resource::tags::Tags;
 
 use crate::model::BackendTarget;
 
+pub use backend_traffic::{BackendCheck, BackendTraffic, CheckRequest};
 pub use client_traffic::ResolvedClientTraffic;
 pub use closed::ClosedRequests;
 pub use global_traffic::GlobalTraffic;
@@ -89,6 +91,8 @@ pub enum PolicyContent {
         /// `external`. Its cluster depends on the [attachment](AttachedPolicy::backend).
         external: Option<Box<(BackendRef, ExternalAuthorization)>>,
     },
+    /// A BackendTrafficPolicy.
+    BackendTraffic(Box<BackendTraffic>),
     /// The limit in bytes.
     BodyLimit(u64),
     /// A ClientTrafficPolicy.

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::Source;
 
 /// A value and the policy field that set it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Sourced<T> {
     /// The value.
     pub value: T,

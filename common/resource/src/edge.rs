@@ -6,6 +6,7 @@
 mod acme;
 mod authentication;
 mod authorization;
+mod backend_traffic;
 mod bypass;
 mod claim_path;
 mod client_traffic;
@@ -39,6 +40,9 @@ pub use authorization::{
     AllowRule, AuthorizationPolicy, CertificateRule, ClaimRule, ExternalAuthFilter,
     ExternalProtocol, ExternalService, FailureAction, FilterHttp, ForwardBody, GrpcAuthorization,
     HttpAuthorization, SourceRanges,
+};
+pub use backend_traffic::{
+    BackendBalancer, BackendHealthCheck, BackendLimits, BackendTimeouts, BackendTrafficPolicy,
 };
 pub use bypass::IntendedBypass;
 pub use client_traffic::{
@@ -150,6 +154,7 @@ macro_rules! policies {
 policies! {
     Authentication(AuthenticationPolicy), "authenticationpolicies", Http, route_editor: true;
     Authorization(AuthorizationPolicy), "authorizationpolicies", All, route_editor: true;
+    BackendTraffic(BackendTrafficPolicy), "backendtrafficpolicies", Backends, route_editor: true;
     BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, route_editor: true;
     ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, route_editor: false;
     Compression(CompressionPolicy), "compressionpolicies", Http, route_editor: true;

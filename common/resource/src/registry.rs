@@ -33,6 +33,7 @@ pub static KINDS: &[KindEntry] = &[
         .listed()
         .unconfined(),
     KindEntry::json::<gateway_api::BackendTLSPolicy>().listed(),
+    KindEntry::json::<edge::BackendTrafficPolicy>().listed(),
     KindEntry::json::<edge::BodyLimitPolicy>().listed(),
     KindEntry::json::<gateway_api::CABundle>(),
     KindEntry::json::<edge::CORSPolicy>().listed(),

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 use torii_gateway_api::edge::{
-    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel,
+    AttachedPolicy, BackendTraffic, GlobalTraffic, MeshEdgePolicies, PolicyContent, PolicyLevel,
     ResolvedClientTraffic,
 };
 use torii_index::GatewayGroupView;
@@ -400,7 +400,7 @@ pub(crate) fn for_stream<'a>(
                 return Err("a policy of the listener or route is invalid; see its status");
             }
             (Ok(PolicyContent::Closed(_)), _)
-            | (_, GlobalTraffic::KIND | ResolvedClientTraffic::KIND) => {}
+            | (_, BackendTraffic::KIND | GlobalTraffic::KIND | ResolvedClientTraffic::KIND) => {}
             (
                 Ok(PolicyContent::Authorization {
                     addresses,

@@ -36,6 +36,8 @@
 ---
 {type: AuthorizationPolicy, name: example.default, spec: {sourceIPs: {deny: [192.0.2.0/24]}}}
 ---
+{type: BackendTrafficPolicy, name: example.default, spec: {healthCheck: {path: /health}}}
+---
 {type: BodyLimitPolicy, name: example.default, spec: {maxRequestSize: 1Mi}}
 ---
 {type: CORSPolicy, name: example.default, spec: {allowOrigins: ['https://example.com']}}

@@ -1,8 +1,10 @@
 //! Decides which backends of a rule share a cluster.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::RouteBackends;
+use crate::edge::BackendTraffic;
 use crate::model::{BackendTarget, ResolvedBackend, ResolvedRule, ServicePortUse};
 
 impl RouteBackends<'_, '_> {
@@ -14,6 +16,12 @@ impl RouteBackends<'_, '_> {
                 self.used.remove(&backend.target);
             }
             pool_hosts(&mut rule.backends);
+            let traffic = BackendTraffic::of(&rule.policies).map(Arc::new);
+            for backend in &mut rule.backends {
+                if let BackendTarget::Service(used) = &mut backend.target {
+                    used.traffic.clone_from(&traffic);
+                }
+            }
             // A target that one rule has replaced can have other uses.
             let backends = rule.backends.iter().map(|backend| &backend.target);
             let mirrors = rule.mirrors.iter().map(|mirror| &mirror.target);

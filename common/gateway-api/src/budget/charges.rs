@@ -358,9 +358,19 @@ impl<'a> ObjectCharges<'a> {
             self.inputs.extend(policy.data.iter().map(written_key));
             let payer = std::cmp::max(&charge.payer, &policy.age);
             let values = policy.per_host(|key| index.data_bytes(key));
+            let mut backends = policy.backends.clone();
+            if policy.has_own_clusters {
+                let owners = format!("{} {}", policy.age.key.name, self.meta.key.name);
+                backends.extend(
+                    charge
+                        .backends
+                        .iter()
+                        .map(|name| format!("{owners} {name}")),
+                );
+            }
             charges.push(Charge {
                 per_host: policy.per_match.times(count),
-                backends: policy.backends.iter().cloned().collect(),
+                backends: backends.into_iter().collect(),
                 policy: Some((policy.age.key.clone(), values)),
                 ..Charge::new(
                     payer.clone(),

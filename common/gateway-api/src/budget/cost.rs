@@ -14,6 +14,7 @@ use torii_resource::{JsonKind as _, Resource, ResourceKey, re2};
 
 use super::ACME_CERTIFICATE;
 use super::account::Age;
+use crate::edge::BackendTraffic;
 use crate::objects::ApiObject;
 use crate::route::{RouteSpec, RuleSpecs};
 
@@ -362,6 +363,8 @@ pub(super) struct PolicyCost {
     /// Whether it restricts only some of the routes of its listeners.
     pub(super) has_exceptions: bool,
     pub(super) keeps_sessions: bool,
+    /// Whether the backends of its routes get clusters of their own.
+    pub(super) has_own_clusters: bool,
 }
 
 impl PolicyCost {
@@ -377,6 +380,7 @@ impl PolicyCost {
             restricts: PolicyFields::of(resource).role() > FieldRole::Setting,
             has_exceptions: false,
             keeps_sessions: kind == "SessionPersistencePolicy",
+            has_own_clusters: kind == BackendTraffic::KIND,
         };
         if kind == ACME_CERTIFICATE {
             if let Ok(spec) = edge::ACMECertificate::decode(&resource.spec)

@@ -18,7 +18,10 @@ use torii_resource::gateway_api::{CorsFilter, NamespacedName, SourceMeta};
 use torii_resource::json_kind::{GoDuration, IntOrString};
 
 use super::table::CheckedEdgePolicy;
-use super::{ClosedRequests, GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy, check};
+use super::{
+    BackendTraffic, ClosedRequests, GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy,
+    check,
+};
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 use authorization::{authorization, external};
 
@@ -262,6 +265,9 @@ impl<'b> PolicyReader<'_, 'b> {
                 PolicyContent::Authentication(self.authentication(&spec)?)
             }
             PolicySpec::Authorization(spec) => authorization(&spec, &source.resource),
+            PolicySpec::BackendTraffic(spec) => {
+                PolicyContent::BackendTraffic(Box::new(BackendTraffic::new(*spec, &source)))
+            }
             PolicySpec::BodyLimit(spec) => {
                 PolicyContent::BodyLimit(size(spec.max_request_size.as_ref()).unwrap_or_default())
             }

@@ -10,6 +10,7 @@ use torii_ir::tls::CaBundle;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::{BackendEndpoint, NamespacedName};
 
+use crate::edge::BackendTraffic;
 use crate::failover::{FailoverScope, ServiceZones};
 
 /// The protocol that a route speaks to a backend.
@@ -41,6 +42,8 @@ pub struct ServicePortUse {
     pub scope: FailoverScope,
     /// The BackendTLSPolicy of a host. Unlike that of a Service, it depends on the route's namespace.
     pub tls_policy: Option<Arc<ResourceKey>>,
+    /// The settings of the rule and its route. Those of the Gateway complete them.
+    pub traffic: Option<Arc<BackendTraffic>>,
 }
 
 impl ServicePortUse {
@@ -52,6 +55,7 @@ impl ServicePortUse {
             usage,
             scope: FailoverScope::Gateway,
             tls_policy: None,
+            traffic: None,
         }
     }
 

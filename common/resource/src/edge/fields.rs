@@ -60,6 +60,16 @@ const AUTHORIZATION: &[Declaration] = &[
     field("external", Restriction),
 ];
 
+const BACKEND_TRAFFIC: &[Declaration] = &[
+    field("timeouts.connect", Setting),
+    field("timeouts.connectionIdle", Setting),
+    field("healthCheck", Setting),
+    field("limits.maxConnections", Setting),
+    field("limits.maxPendingRequests", Setting),
+    field("limits.maxRequests", Setting),
+    field("loadBalancer", Setting),
+];
+
 const BODY_LIMIT: &[Declaration] = &[field("maxRequestSize", Restriction)];
 
 const CLIENT_TRAFFIC: &[Declaration] = &[
@@ -140,6 +150,7 @@ fn declarations(kind: &str) -> &'static [Declaration] {
     match kind {
         "AuthenticationPolicy" => AUTHENTICATION,
         "AuthorizationPolicy" => AUTHORIZATION,
+        "BackendTrafficPolicy" => BACKEND_TRAFFIC,
         "BodyLimitPolicy" => BODY_LIMIT,
         "ClientTrafficPolicy" => CLIENT_TRAFFIC,
         "CompressionPolicy" => COMPRESSION,

@@ -43,6 +43,7 @@ pub struct TargetReference {
 pub(super) enum TargetScope {
     /// Not ListenerSets, whose owners could otherwise forge the client's address on a shared port.
     Gateways,
+    Backends,
     GlobalTraffic,
     Routes,
     Http,
@@ -65,6 +66,7 @@ impl TargetScope {
         match self {
             Self::Gateways => &KINDS[..2],
             Self::GlobalTraffic => &["Gateway", "MeshGateway", "HTTPRoute"],
+            Self::Backends => &["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute"],
             Self::Routes => &KINDS[3..7],
             Self::Http => &KINDS[..7],
             Self::All => &KINDS,

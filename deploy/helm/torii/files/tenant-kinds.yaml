@@ -31,6 +31,7 @@ torii.io:
   - acmecertificates
   - authenticationpolicies
   - authorizationpolicies
+  - backendtrafficpolicies
   - bodylimitpolicies
   - clienttrafficpolicies
   - compressionpolicies

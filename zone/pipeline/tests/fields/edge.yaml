@@ -91,6 +91,16 @@ cases:
           - {protocol: GRPC, backendRef: *api, grpc: {allowedHeaders: [a]}}
           - {backendRef: {<<: *api, weight: 1}}
   - *jwt
+- - type: BackendTrafficPolicy
+    name: a.shop
+    spec:
+      oneOf:
+      - {targetRefs: *on_gateway, timeouts: {connect: 3s, connectionIdle: 7s}, loadBalancer: RoundRobin}
+      - {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a, sectionName: a}], limits: {maxConnections: 1, maxPendingRequests: 2, maxRequests: 3}}
+      - {targetRefs: *on_gateway, healthCheck: {path: /a, statuses: [201], hostname: a.example, interval: 3s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 2}}
+      - {targetRefs: [{kind: GRPCRoute, name: b}], healthCheck: {grpcService: a}}
+      - {targetRefs: [{kind: Gateway, name: edge, mesh: default, tags: {side: a}}], healthCheck: {}}
+  - {type: GRPCRoute, name: b.shop, spec: {parentRefs: [{name: edge}], hostnames: [b.example], rules: [{backendRefs: [*api]}]}}
 - [{type: BodyLimitPolicy, name: a.shop, spec: {targetRefs: *targets, maxRequestSize: 1Ki}}]
 - - type: ClientTrafficPolicy
     name: a.shop

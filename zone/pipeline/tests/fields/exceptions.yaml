@@ -130,8 +130,8 @@
 - kinds: [AuthenticationPolicy]
   fields: [spec.none]
   describes: The absence of authentication. It has no fields.
-- kinds: [AuthenticationPolicy, AuthorizationPolicy, BodyLimitPolicy, CORSPolicy, ClientTrafficPolicy, CompressionPolicy, ErrorPagePolicy,
-    GlobalTrafficPolicy, HTTPRouteFilter, RateLimitPolicy, SessionPersistencePolicy]
+- kinds: [AuthenticationPolicy, AuthorizationPolicy, BackendTrafficPolicy, BodyLimitPolicy, CORSPolicy, ClientTrafficPolicy, CompressionPolicy,
+    ErrorPagePolicy, GlobalTrafficPolicy, HTTPRouteFilter, RateLimitPolicy, SessionPersistencePolicy]
   fields: ['spec.targetRefs[].group']
   describes: The group of `kind`, which is the only value that is accepted.
 - kinds: [HTTPRoute]

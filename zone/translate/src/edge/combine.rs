@@ -268,6 +268,7 @@ impl Combination {
         let source = &attached.policy.source;
         match content {
             PolicyContent::Authentication(None)
+            | PolicyContent::BackendTraffic(_)
             | PolicyContent::ClientTraffic(_)
             | PolicyContent::Closed(_)
             | PolicyContent::Compression(_)

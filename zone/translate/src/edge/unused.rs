@@ -15,7 +15,10 @@ impl ForwardingPolicies {
     /// Records the policies that one rule adds to those of its listener.
     pub(super) fn add(&mut self, policies: &[AttachedPolicy], action: &Action) {
         for policy in policies.iter().map(|attached| &attached.policy) {
-            if matches!(policy.kind, "CORSPolicy" | "RateLimitPolicy") {
+            if matches!(
+                policy.kind,
+                "BackendTrafficPolicy" | "CORSPolicy" | "RateLimitPolicy"
+            ) {
                 let is_used = self.0.entry(policy.source.clone()).or_default();
                 *is_used |= !matches!(action, Action::Redirect(_) | Action::Respond(_));
             }

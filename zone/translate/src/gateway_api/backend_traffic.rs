@@ -1,7 +1,14 @@
-//! Gives the clusters of a Gateway the defaults in which they differ from Kuma's (`docs/reference/defaults.md`).
+//! Applies BackendTrafficPolicies to the clusters of a Gateway, and the defaults in which those differ from
+//! Kuma's (`docs/reference/defaults.md`).
 
-use torii_ir::{self as ir, Duration, Sourced, Upstream};
+use torii_gateway_api::edge::{BackendCheck, BackendTraffic, CheckRequest, PolicyLevel};
+use torii_gateway_api::{BackendTarget, ResolvedGateway, ResolvedRule};
+use torii_ir::{self as ir, Diagnostics, Duration, Sourced, Upstream};
 use torii_resource::defaults;
+use torii_resource::edge::BackendBalancer;
+
+use crate::edge::health::connection_probe;
+use crate::edge::report_not_applied;
 
 /// Shorter than the keep-alive time of common servers, such as gunicorn's 2 s. A POST that meets a
 /// closing connection cannot be repeated.
@@ -15,8 +22,136 @@ const RETRY_BUDGET: ir::RetryBudget = ir::RetryBudget {
     minimum: 100,
 };
 
-/// Replaces the values that no policy has chosen.
-pub(super) fn add_defaults(cluster: &mut ir::Cluster) {
+const LEAST_REQUEST: ir::Balancer = ir::Balancer::LeastRequest {
+    choice_count: Some(CHOICE_COUNT),
+    active_request_bias: None,
+};
+
+/// Returns the settings for all backends of a Gateway. Each of its listeners has their policies.
+pub(super) fn of_gateway(gateway: &ResolvedGateway) -> BackendTraffic {
+    let first = gateway.listeners.one_per_port().take(1);
+    let policies = first.flat_map(|listener| listener.policies.iter());
+    BackendTraffic::of(policies.filter(|policy| policy.level == PolicyLevel::Gateway))
+        .unwrap_or_default()
+}
+
+/// Sets the values of a rule's policies and of the Gateway's, which override those of Kuma's policies.
+pub(super) fn apply(
+    gateway: &ResolvedGateway,
+    of_rule: Option<&BackendTraffic>,
+    name: &str,
+    cluster: &mut ir::Cluster,
+    report: &mut Diagnostics,
+) {
+    add_defaults(cluster);
+    let traffic = of_rule.cloned().unwrap_or_default().or(of_gateway(gateway));
+    if let Some(timeout) = traffic.connect_timeout {
+        cluster.timeouts.connect = timeout;
+    }
+    if let Some(timeout) = traffic.idle_timeout {
+        cluster.timeouts.idle = timeout;
+    }
+    let breaker = &mut cluster.circuit_breaker;
+    for (limit, value) in [
+        (traffic.max_connections, &mut breaker.limits.max_connections),
+        (
+            traffic.max_pending_requests,
+            &mut breaker.limits.max_pending_requests,
+        ),
+        (traffic.max_requests, &mut breaker.limits.max_requests),
+    ] {
+        if let Some(limit) = limit {
+            *value = limit.value;
+            breaker.sources.splice(..0, limit.source);
+        }
+    }
+    if let Some(Sourced { value, source }) = traffic.balancer {
+        cluster.balancer = (value == BackendBalancer::LeastRequest).then_some(LEAST_REQUEST);
+        cluster.balancer_sources.splice(..0, source);
+    }
+    if let Some(Sourced {
+        value: check,
+        source: Some(source),
+    }) = traffic.health_check
+    {
+        if matches!(check.request, CheckRequest::Grpc(_)) && cluster.protocol != ir::Protocol::Http2
+        {
+            let cause = "grpcService does not apply to the backends without HTTP/2: target only GRPCRoutes, or use path";
+            return report_not_applied(&source, cause, name, report);
+        }
+        let probe = probe(check, cluster);
+        let settings = cluster.health_check.get_or_insert_default();
+        settings.probe = Some(probe);
+        settings.sources.insert(0, source);
+    }
+}
+
+fn probe(check: BackendCheck, cluster: &ir::Cluster) -> ir::Probe {
+    let defaults = connection_probe();
+    let host = check
+        .hostname
+        .unwrap_or_else(|| checked_hostname(cluster).to_owned());
+    let interval = check.interval.unwrap_or(defaults.interval);
+    ir::Probe {
+        request: match check.request {
+            CheckRequest::Connection => defaults.request.clone(),
+            CheckRequest::Http(path, expected_statuses) => ir::ProbeRequest::Http {
+                host: Some(host),
+                path,
+                headers: Vec::new(),
+                expected_statuses,
+            },
+            CheckRequest::Grpc(service) => ir::ProbeRequest::Grpc {
+                service,
+                authority: host,
+            },
+        },
+        interval,
+        no_traffic_interval: Some(interval),
+        timeout: check.timeout.unwrap_or(defaults.timeout),
+        unhealthy_threshold: check
+            .unhealthy_threshold
+            .unwrap_or(defaults.unhealthy_threshold),
+        healthy_threshold: check
+            .healthy_threshold
+            .unwrap_or(defaults.healthy_threshold),
+        // The interval is often a server's keep-alive time, and a check that meets a closing connection fails.
+        reuse_connection: Some(false),
+        ..defaults
+    }
+}
+
+/// Returns the Host header of a check. Servers reject the name of the cluster, which has underscores.
+pub(super) fn checked_hostname(cluster: &ir::Cluster) -> &str {
+    match &cluster.upstream {
+        Upstream::Service { tls: Some(tls), .. }
+        | Upstream::External {
+            service_tls: Some(tls),
+            ..
+        } => &tls.sni,
+        Upstream::External { endpoints, .. } if endpoints[0].endpoint.has_hostname() => {
+            ir::name::trim_trailing_dot(&endpoints[0].endpoint.host)
+        }
+        _ => "localhost",
+    }
+}
+
+/// Reports the policies of a rule that has a mesh service, whose cluster all rules share.
+pub(super) fn report_mesh_services(rule: &ResolvedRule, xds_name: &str, report: &mut Diagnostics) {
+    let mut targets = rule.backends.iter().map(|backend| &backend.target);
+    if !targets.any(|target| matches!(target, BackendTarget::Mesh(..))) {
+        return;
+    }
+    for policy in rule.policies.iter().map(|attached| &attached.policy) {
+        if policy.kind == BackendTraffic::KIND {
+            let cause = "does not apply to the mesh services of a route: target the Gateway, or use a Service or Host";
+            report_not_applied(&policy.source, cause, xds_name, report);
+        }
+    }
+}
+
+/// Replaces the values that none of Kuma's policies has chosen.
+fn add_defaults(cluster: &mut ir::Cluster) {
     let is_http = matches!(cluster.protocol, ir::Protocol::Http1 | ir::Protocol::Http2);
     cluster.detects_dead_peers = true;
     cluster.passes_trailers = cluster.protocol == ir::Protocol::Http1;
@@ -37,10 +172,7 @@ pub(super) fn add_defaults(cluster: &mut ir::Cluster) {
         return;
     }
     if is_http && cluster.balancer.is_none() && cluster.balancer_sources.is_empty() {
-        cluster.balancer = Some(ir::Balancer::LeastRequest {
-            choice_count: Some(CHOICE_COUNT),
-            active_request_bias: None,
-        });
+        cluster.balancer = Some(LEAST_REQUEST);
     }
     // An HTTP/2 server announces that it closes a connection.
     if cluster.protocol == ir::Protocol::Http1 && is_default(&cluster.timeouts.idle) {

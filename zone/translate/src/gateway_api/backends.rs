@@ -71,6 +71,12 @@ pub(crate) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
                 .as_ref()
                 .map(|key| ("tls".to_owned(), key.name.clone())),
         );
+        // Other settings give another cluster, so routes keep the old one until that is warm.
+        let traffic = port
+            .traffic
+            .as_deref()
+            .and_then(|traffic| serde_json::to_string(traffic).ok());
+        variant.extend(traffic.map(|settings| ("traffic".to_owned(), settings)));
     }
     let destination = destination(backend)?;
     Some(name::cluster(name::service(&destination)?, &destination, &variant).into())

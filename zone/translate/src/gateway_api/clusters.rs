@@ -83,7 +83,7 @@ fn update_offered(
         let report = &mut Diagnostics::default();
         Some(failover::offered_parts(
             (used, service),
-            service::cluster(input, spec, service, report)?,
+            service::cluster(input, spec, used, service, report)?,
             service::endpoints(input, &name, service, report),
         ))
     });
@@ -163,8 +163,9 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
             .as_deref()
             .map(certificate_name)
     };
-    let has_new_policies =
-        previous.policies != input.policies || previous.gateway.failover != gateway.failover;
+    let has_new_policies = previous.policies != input.policies
+        || previous.gateway.failover != gateway.failover
+        || backend_traffic::of_gateway(previous.gateway) != backend_traffic::of_gateway(gateway);
     if has_new_policies
         || before.mesh != after.mesh
         || before.ipv6 != after.ipv6
@@ -218,7 +219,7 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
             let mut parts = ClusterParts::translate(input.view, spec).without_leases(service);
             failover::confine(input, service, &mut parts);
             if let Some(cluster) = &mut parts.cluster {
-                backend_traffic::add_defaults(cluster);
+                backend_traffic::apply(input.gateway, None, name, cluster, &mut parts.report);
             }
             Some(parts)
         }
@@ -256,7 +257,7 @@ fn translate_service(
     service: &ResolvedService,
 ) -> ClusterParts {
     let mut report = Diagnostics::default();
-    let mut cluster = service::cluster(input, spec, service, &mut report);
+    let mut cluster = service::cluster(input, spec, used, service, &mut report);
     let is_external = cluster
         .as_ref()
         .is_some_and(|cluster| matches!(cluster.upstream, ir::Upstream::External { .. }));

@@ -17,6 +17,7 @@ use torii_resource::gateway_api::zone_identity;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 use torii_status_proto::status::v1::Severity;
 
+use super::backend_traffic::checked_hostname;
 use super::{ApiInput, Secrets};
 use crate::edge::health::connection_probe;
 use crate::policy::tls;
@@ -243,7 +244,6 @@ fn check_responses(used: &ServicePortUse, cluster: &mut ir::Cluster) {
         return;
     }
     let mut probe = ir::Probe {
-        // Servers reject the name of the cluster, which has underscores.
         request: ir::ProbeRequest::Response {
             host: checked_hostname(cluster).to_owned(),
         },
@@ -258,16 +258,6 @@ fn check_responses(used: &ServicePortUse, cluster: &mut ir::Cluster) {
         probe.reuse_connection = Some(false);
     }
     set_check(used, probe, cluster);
-}
-
-fn checked_hostname(cluster: &ir::Cluster) -> &str {
-    if let Upstream::External { endpoints, .. } = &cluster.upstream
-        && let Some(first) = endpoints.first()
-        && first.endpoint.has_hostname()
-    {
-        return ir::name::trim_trailing_dot(&first.endpoint.host);
-    }
-    "localhost"
 }
 
 /// Sets the check, and the ejections for the failures that it finds late or never.

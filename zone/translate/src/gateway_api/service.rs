@@ -6,6 +6,7 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use torii_gateway_api::{
     BackendTarget, ResolvedBackendTls, ResolvedHost, ResolvedListener, ResolvedService,
+    ServicePortUse,
 };
 use torii_ir::tls::CaBundle;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
@@ -26,6 +27,7 @@ const TOTAL_UDP_WEIGHT: u64 = 1 << 24;
 pub(super) fn cluster(
     input: ApiInput<'_>,
     spec: ClusterSpec<'_>,
+    used: &ServicePortUse,
     service: &ResolvedService,
     report: &mut Diagnostics,
 ) -> Option<ir::Cluster> {
@@ -87,7 +89,8 @@ pub(super) fn cluster(
         }
     };
     let mut cluster = cluster::with_policies(upstreams, spec, upstream, report);
-    backend_traffic::add_defaults(&mut cluster);
+    let traffic = used.traffic.as_deref();
+    backend_traffic::apply(input.gateway, traffic, spec.name, &mut cluster, report);
     Some(cluster)
 }
 

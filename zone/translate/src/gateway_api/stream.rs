@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_gateway_api::edge::BackendTraffic;
 use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Target, Traffic};
 use torii_resource::hostname::specificity;
 use torii_resource::wildcard::best_match;
 
-use super::{ApiInput, backends, port};
+use super::{ApiInput, backend_traffic, backends, port};
 use crate::kuma::{backend, policies};
 use crate::{edge, routing};
 
@@ -176,6 +177,13 @@ fn forward(
     let listener_policies = input.api.policies_of([listener]);
     let (max_connect_attempts, idle_timeout) =
         policies::tcp(destinations.iter().map(|tags| (tags, &*listener_policies)));
+    let xds_name = port::port_name(input.gateway, listener);
+    let rule = &route.rules[0];
+    backend_traffic::report_mesh_services(rule, &xds_name, report);
+    let traffic = BackendTraffic::of(listener.policies.iter().chain(&rule.policies));
+    let idle_timeout = traffic
+        .and_then(|traffic| traffic.idle_timeout)
+        .unwrap_or(idle_timeout);
     Traffic::Tcp(ir::TcpRoute {
         backends: backend::merge(weighted),
         addresses,

@@ -11,7 +11,7 @@ use torii_ir::{
 
 use super::{TableContext, traffic};
 use crate::edge::cors;
-use crate::gateway_api::backends;
+use crate::gateway_api::{backend_traffic, backends};
 use crate::routing;
 
 /// What a redirect needs to know about the listener.
@@ -80,6 +80,7 @@ pub(super) fn translate(
             },
         };
     }
+    backend_traffic::report_mesh_services(rule, context.table, report);
     let policy = traffic::translate(route, rule, &source, context, report);
     if **shared != policy {
         *shared = Arc::new(policy);

@@ -9,9 +9,10 @@ use torii_resource::registry::{KINDS, by_name};
 use torii_resource::{Access, Descriptor, Scope};
 
 /// The kinds that the role `route-editor` is meant to write.
-const ROUTE_KINDS: [&str; 18] = [
+const ROUTE_KINDS: [&str; 19] = [
     "AuthenticationPolicy",
     "AuthorizationPolicy",
+    "BackendTrafficPolicy",
     "BodyLimitPolicy",
     "CORSPolicy",
     "CompressionPolicy",

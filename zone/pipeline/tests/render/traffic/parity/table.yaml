@@ -711,6 +711,12 @@ sections:
       - {send: POST $PATH, headers: ['content-length: 1025'], status: 413}
       - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip, br'], status: 200, has: ['content-encoding: br', 'set-cookie: torii-session-']}
       - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip'], status: 200, lacks: [content-encoding]}
+  - name: A BackendTrafficPolicy sets the timeouts, limits and health check of backends.
+    given: {resources: [{type: BackendTrafficPolicy, on_gateway: {timeouts: {connect: 3s}, limits: {maxRequests: 7}, healthCheck: {path: /up}}}]}
+    expect: {config: {connectTimeout: 3s, thresholds.maxRequests: 7, httpHealthCheck.path: /up}}
+    differs:
+      MeshGatewayRoute: {reason: A MeshGateway uses Kuma's policies for its backends.}
+      MeshHTTPRoute: {reason: A MeshGateway uses Kuma's policies for its backends.}
   - name: A GlobalTrafficPolicy's health endpoint answers 200 before any policy, and names no detail.
     given:
       resources:
