@@ -7,20 +7,19 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::{Value, json};
 use torii_ir::tls::CaBundle;
-use torii_resource::gateway_api::{
-    EDGE_GROUP, HOST_KIND, HostAddress, HostBackend, MESH_GROUP, parse_host,
-};
-use torii_resource::meta::label;
+use torii_resource::gateway_api::{EDGE_GROUP, HOST_KIND, HostAddress, HostBackend, parse_host};
 
-use super::site::Endpoint;
+use super::site::{API_VERSION, Endpoint, NAMESPACE, policy};
 use crate::commands::manifests;
 use crate::error::Failure;
 
-/// Name of the MeshExternalService.
-const SERVICE: &str = "app";
+/// Name of the route, and of the policies for its backends.
+const NAME: &str = "app";
+/// Name of the ConfigMap with the file of `--to-ca`.
+const CA_NAME: &str = "app-ca";
 
 /// The flags that describe the application.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct BackendArgs {
     /// The application: HOST:PORT or unix:PATH. Start with https:// for TLS, or with h2c:// for HTTP/2
     /// without TLS. Repeat it to balance over several hosts
@@ -31,6 +30,19 @@ pub(super) struct BackendArgs {
     /// host's CAs]
     #[arg(long, value_name = "FILE", requires = "to")]
     to_ca: Option<PathBuf>,
+
+    /// The name in the certificate of an https:// application [default: the host of --to]
+    #[arg(long, value_name = "NAME", requires = "to")]
+    to_server_name: Option<String>,
+
+    /// Accept any certificate of an https:// application. Whoever can intercept the connection can then
+    /// read the requests
+    #[arg(long, requires = "to", conflicts_with = "to_ca")]
+    to_insecure: bool,
+
+    /// Request this path every 2 s, and avoid the instances that do not answer 200 or 204
+    #[arg(long, value_name = "PATH", requires = "to")]
+    health_path: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,10 +91,13 @@ fn parse_target(text: &str) -> Result<Target, &'static str> {
 #[derive(Debug)]
 pub(super) struct Backend {
     scheme: Scheme,
-    /// A Unix socket is the only address.
+    /// Either all are Unix sockets, or none is.
     addresses: Vec<HostAddress>,
     /// The file of `--to-ca`.
     pub(super) ca: Option<PathBuf>,
+    server_name: Option<String>,
+    is_insecure: bool,
+    health_path: Option<String>,
 }
 
 impl BackendArgs {
@@ -99,22 +114,30 @@ impl BackendArgs {
                     "the addresses of --to differ in their protocol: give all the same scheme",
                 );
             }
-            if self.to.len() > 1 && matches!(target.address, HostAddress::Unix(_)) {
+            let is_socket = |target: &Target| matches!(target.address, HostAddress::Unix(_));
+            if is_socket(target) != is_socket(&self.to[0]) {
                 return usage(
-                    "a Unix socket must be the only address of --to: for more, use -f with a backendRef for each",
+                    "--to has both Unix sockets and hosts, which cannot form one pool: use only one of the two",
                 );
             }
             if !addresses.contains(&target.address) {
                 addresses.push(target.address.clone());
             }
         }
-        if self.to_ca.is_some() && scheme != Scheme::Https {
-            return usage("--to-ca needs TLS: add https:// to --to");
+        let has_tls_flag =
+            self.to_ca.is_some() || self.to_server_name.is_some() || self.to_insecure;
+        if has_tls_flag && scheme != Scheme::Https {
+            return usage(
+                "--to-ca, --to-server-name and --to-insecure need TLS: add https:// to --to",
+            );
         }
         Ok(Backend {
             scheme,
             addresses,
             ca: self.to_ca.clone(),
+            server_name: self.to_server_name.clone(),
+            is_insecure: self.to_insecure,
+            health_path: self.health_path.clone(),
         })
     }
 }
@@ -130,11 +153,7 @@ impl Backend {
 
     /// Returns the HTTPRoute's rule that sends all requests to the application.
     pub(super) fn rule(&self) -> Value {
-        if let Some(host) = self.host_reference() {
-            return json!({"backendRefs": [host]});
-        }
-        let service = json!({"group": MESH_GROUP, "kind": "MeshExternalService", "name": SERVICE});
-        let mut rule = json!({"backendRefs": [service]});
+        let mut rule = json!({"backendRefs": self.references()});
         // A server with its own certificate expects its own name.
         if self.scheme == Scheme::Https
             && let Some((name, _)) = self.hosts().next()
@@ -145,58 +164,72 @@ impl Backend {
         rule
     }
 
-    /// Returns the MeshExternalService that the rule refers to, if any. Fails if the CA is unusable.
-    pub(super) fn service(&self) -> Result<Option<Value>, Failure> {
-        if self.host_reference().is_some() {
-            return Ok(None);
+    /// Returns the policies for the rule's backends, with what they refer to. Fails if the CA is unusable.
+    pub(super) fn policies(&self) -> Result<Vec<Value>, Failure> {
+        let mut documents = Vec::new();
+        if let Some(path) = &self.health_path {
+            let spec = json!({"targetRefs": [{"kind": "HTTPRoute", "name": NAME}], "healthCheck": {"path": path}});
+            documents.push(policy("BackendTrafficPolicy", &spec));
         }
-        let protocol = if self.scheme == Scheme::H2c {
-            "http2"
+        if self.scheme != Scheme::Https {
+            return Ok(documents);
+        }
+        let mut hosts: Vec<_> = self.hosts().map(|(host, _)| host).collect();
+        hosts.dedup();
+        let mut validation = json!({"hostname": self.server_name.as_deref().unwrap_or(hosts[0])});
+        if let Some(file) = &self.ca {
+            let metadata = json!({"name": CA_NAME, "namespace": NAMESPACE});
+            let data = json!({"ca.crt": read_ca(file)?});
+            documents.push(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}));
+            validation["caCertificateRefs"] =
+                json!([{"group": "", "kind": "ConfigMap", "name": CA_NAME}]);
+        } else if self.is_insecure {
+            validation["wellKnownCACertificates"] = json!("torii.io/insecure-skip-verify");
         } else {
-            "http"
-        };
-        let endpoints: Vec<_> = self
-            .hosts()
-            .map(|(host, port)| json!({"address": host, "port": port}))
-            .collect();
-        let mut spec = json!({"match": {"port": 80, "protocol": protocol}, "endpoints": endpoints});
-        if self.scheme == Scheme::Https {
-            spec["tls"] = json!({"enabled": true});
-            if let Some(file) = &self.ca {
-                let pem = read_ca(file)?;
-                spec["tls"]["verification"]["caCert"] = json!({"inlineString": pem});
-            }
-            // Otherwise each instance would need a certificate for the name of the first.
-            if self.addresses.len() > 1 {
-                let names = self
-                    .hosts()
-                    .map(|(host, _)| json!({"type": "Exact", "value": host}));
-                spec["tls"]["verification"]["subjectAltNames"] = names.collect();
-            }
+            validation["wellKnownCACertificates"] = json!("System");
         }
-        let mut service = json!({"type": "MeshExternalService", "mesh": "default", "name": SERVICE, "spec": spec});
-        service["labels"][label::SYSTEM_RESOLVER] = json!("true");
-        Ok(Some(service))
+        // Otherwise each instance would need a certificate for the name of the first.
+        if hosts.len() > 1 && self.server_name.is_none() && !self.is_insecure {
+            let names = hosts
+                .iter()
+                .map(|host| json!({"type": "Hostname", "hostname": host}));
+            validation["subjectAltNames"] = names.collect();
+        }
+        let targets = hosts
+            .iter()
+            .map(|host| json!({"group": EDGE_GROUP, "kind": HOST_KIND, "name": host}));
+        let spec = json!({"targetRefs": targets.collect::<Value>(), "validation": validation});
+        let metadata = json!({"name": NAME, "namespace": NAMESPACE});
+        documents.push(json!({"apiVersion": API_VERSION, "kind": "BackendTLSPolicy", "metadata": metadata, "spec": spec}));
+        Ok(documents)
     }
 
-    /// Returns `None` if a `Host` cannot describe the application. Several addresses need one cluster, so
-    /// that a request can try another.
-    pub(super) fn host_reference(&self) -> Option<Value> {
-        let prefix = match self.scheme {
-            Scheme::Http => "",
-            Scheme::H2c => "h2c://",
-            Scheme::Https => return None,
+    /// Returns whether the application has TLS.
+    pub(super) fn has_tls(&self) -> bool {
+        self.scheme == Scheme::Https
+    }
+
+    fn references(&self) -> Vec<Value> {
+        let prefix = if self.scheme == Scheme::H2c {
+            "h2c://"
+        } else {
+            ""
         };
-        let mut reference = json!({"group": EDGE_GROUP, "kind": HOST_KIND});
-        match self.addresses.as_slice() {
-            [HostAddress::Tcp(host, port)] => {
-                reference["name"] = json!(format!("{prefix}{host}"));
-                reference["port"] = json!(port);
+        let mut references = Vec::new();
+        for address in &self.addresses {
+            let mut reference = json!({"group": EDGE_GROUP, "kind": HOST_KIND});
+            match address {
+                HostAddress::Tcp(host, port) => {
+                    reference["name"] = json!(format!("{prefix}{host}"));
+                    reference["port"] = json!(port);
+                }
+                HostAddress::Unix(path) => {
+                    reference["name"] = json!(format!("{prefix}unix:{path}"))
+                }
             }
-            [HostAddress::Unix(path)] => reference["name"] = json!(format!("{prefix}unix:{path}")),
-            _ => return None,
+            references.push(reference);
         }
-        Some(reference)
+        references
     }
 
     fn hosts(&self) -> impl Iterator<Item = (&str, u16)> {
@@ -250,7 +283,13 @@ mod tests {
             .split(',')
             .map(|text| parse_target(text).unwrap())
             .collect();
-        BackendArgs { to, to_ca }.resolve().unwrap()
+        BackendArgs {
+            to,
+            to_ca,
+            ..BackendArgs::default()
+        }
+        .resolve()
+        .unwrap()
     }
 
     #[test]
@@ -263,7 +302,7 @@ mod tests {
         ] {
             let backend = backend(to, None);
             assert_eq!(backend.rule()["backendRefs"][0]["name"], name);
-            assert_eq!(backend.service().unwrap(), None);
+            assert!(backend.policies().unwrap().is_empty());
             assert_eq!(backend.to_string(), shown);
         }
     }
@@ -276,13 +315,13 @@ mod tests {
         let file = ca_dir.join(CA_CERTIFICATE);
         let pem = std::fs::read_to_string(&file).unwrap();
         let backend = backend("https://a,https://b", Some(file.clone()));
-        let service = backend.service().unwrap().unwrap();
-        let verification = &service["spec"]["tls"]["verification"];
-        assert_eq!(verification["caCert"]["inlineString"], pem);
-        assert_eq!(verification["subjectAltNames"][1]["value"], "b");
+        let documents = backend.policies().unwrap();
+        assert_eq!(documents[0]["data"]["ca.crt"], pem);
+        let validation = &documents[1]["spec"]["validation"];
+        assert_eq!(validation["subjectAltNames"][1]["hostname"], "b");
         for (text, expected) in [("", "no certificate"), ("PRIVATE KEY", "private key")] {
             std::fs::write(&file, text).unwrap();
-            let error = backend.service().unwrap_err().to_string();
+            let error = backend.policies().unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
     }

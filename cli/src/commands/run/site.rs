@@ -15,8 +15,8 @@ use crate::commands::create::tls_secret;
 use crate::error::Failure;
 use crate::output::to_yaml;
 
-const API_VERSION: &str = "gateway.networking.k8s.io/v1";
-const NAMESPACE: &str = "default";
+pub(super) const API_VERSION: &str = "gateway.networking.k8s.io/v1";
+pub(super) const NAMESPACE: &str = "default";
 const SECRET: &str = "edge-tls";
 
 /// The flags that describe one site.
@@ -52,7 +52,8 @@ pub(super) struct SiteArgs {
     #[arg(long, requires = "from")]
     pub(super) failover: bool,
 
-    /// File that gets a line for each request, on each host. It can be /dev/stdout
+    /// File that gets a line of JSON for each request, on each host. Its name ends in access.log, or it
+    /// is /dev/stdout
     #[arg(long, value_name = "FILE", requires = "from", value_parser = parse_log_path)]
     access_log: Option<String>,
 
@@ -168,9 +169,9 @@ impl SiteArgs {
             return Ok(None);
         };
         let to = self.backend.resolve()?;
-        if self.failover && to.host_reference().is_none() {
+        if self.failover && to.has_tls() {
             return Err(Failure::Usage(
-                "--failover needs one address without TLS: change --to".to_owned(),
+                "--failover needs an application without TLS: change --to".to_owned(),
             ));
         }
         let certificate = match (self.cert.clone().zip(self.key.clone()), self.acme.clone()) {
@@ -266,7 +267,7 @@ impl Site {
         let documents: Result<Vec<_>, _> = self
             .documents()
             .into_iter()
-            .chain(self.to.service()?)
+            .chain(self.to.policies()?)
             .chain(secret)
             .map(|document| to_yaml(&document))
             .collect();
@@ -328,23 +329,19 @@ impl Site {
                 "targetRefs": [{"kind": "Gateway", "name": "edge"}],
                 "failover": {"zones": [{"from": "Any", "to": "Any"}]},
             });
-            documents.push(policy("torii.io", "GlobalTrafficPolicy", &spec));
+            documents.push(policy("GlobalTrafficPolicy", &spec));
         }
         if let Some(path) = &self.access_log {
-            let file = json!({"type": "File", "file": {"path": path}});
-            let spec = json!({
-                "targetRef": {"kind": "Gateway", "name": "edge"},
-                "to": [{"targetRef": {"kind": "Mesh"}, "default": {"backends": [file]}}],
-            });
-            documents.push(policy("kuma.io", "MeshAccessLog", &spec));
+            let spec = json!({"targetRefs": [{"kind": "Gateway", "name": "edge"}], "accessLog": {"path": path}});
+            documents.push(policy("ClientTrafficPolicy", &spec));
         }
         documents
     }
 }
 
-fn policy(group: &str, kind: &str, spec: &Value) -> Value {
+pub(super) fn policy(kind: &str, spec: &Value) -> Value {
     let metadata = json!({"name": "edge", "namespace": NAMESPACE});
-    json!({"apiVersion": format!("{group}/v1alpha1"), "kind": kind, "metadata": metadata, "spec": spec})
+    json!({"apiVersion": "torii.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec})
 }
 
 #[cfg(test)]
@@ -386,7 +383,7 @@ mod tests {
                 Some(8080),
             ),
             ("http://shop.example.com", None, None),
-            (":8080 --access-log=requests.log", None, None),
+            (":8080 --access-log=access.log", None, None),
             ("[::1]:8080", None, None),
         ] {
             for to in [
@@ -437,7 +434,7 @@ mod tests {
             ("--from=a.test --to=unix:app.sock", "absolute path"),
             ("--from=a.test --to=h2c://https://a", "host and port"),
             ("--from=a.test --to=a:1,https://b", "same scheme"),
-            ("--from=a.test --to=a:1,unix:/a", "only address"),
+            ("--from=a.test --to=a:1,unix:/a", "one pool"),
             ("--from=a.test --to=a:1 --to-ca=ca.crt", "add https://"),
             ("--from=a.test --to=localhost:80", "change --from or --to"),
             (
