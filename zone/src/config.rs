@@ -195,7 +195,8 @@ pub struct ZoneFlags {
         default_missing_value = "true"
     )]
     pub http: Option<bool>,
-    /// Maximum time that a route update waits for its new clusters to warm in Envoy [default: 2s]
+    /// Maximum time that a route update waits for its new clusters to warm in Envoy. A starting proxy
+    /// waits at most 2s [default: 10s]
     #[arg(long, env = "TORII_ZONE_WARMING_TIMEOUT", value_name = "DURATION")]
     pub warming_timeout: Option<DurationArg>,
     /// Grace period after a self-registered proxy disconnects before it is deregistered [default:
@@ -411,7 +412,7 @@ impl ZoneFlags {
             ))?,
             diagnostics,
             http: self.http.or(file.http).unwrap_or(false),
-            warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 2),
+            warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 10),
             deregistration_delay: seconds(self.deregistration_delay, file.deregistration_delay, 10),
             name_only_dataplane_tokens: self
                 .name_only_dataplane_tokens

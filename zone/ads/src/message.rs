@@ -147,6 +147,8 @@ pub enum Timer {
     /// Limits how long routes and listeners wait for clusters to warm. Contains the sequence number
     /// of the wait.
     Warming(u64),
+    /// The same for the first listeners of an Envoy, which serves nothing meanwhile.
+    FirstWarming(u64),
     /// Deadline for the ACK or NACK of all responses up to this nonce.
     Ack(u64),
     /// Delay until the next check of whether a pending proxy makes progress.
@@ -162,6 +164,8 @@ pub enum Timer {
 
 /// Time after which a proxy that has not ACKed or NACKed a response is reported as unresponsive.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest duration of [`Timer::FirstWarming`].
+const FIRST_WARMING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Duration of [`Timer::Stall`].
 pub(crate) const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Initial and maximum delay before resending a rejected resource. The delay doubles after each
@@ -174,6 +178,7 @@ impl Timer {
     pub fn duration(self, warming_timeout: Duration) -> Duration {
         match self {
             Self::Warming(_) => warming_timeout,
+            Self::FirstWarming(_) => warming_timeout.min(FIRST_WARMING_TIMEOUT),
             Self::Ack(_) => ACK_TIMEOUT,
             Self::Stall => STALL_CHECK_INTERVAL,
             Self::Retry { attempts, .. } => {

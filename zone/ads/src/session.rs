@@ -56,7 +56,7 @@ use type_state::TypeState;
 use warming::WarmingState;
 
 /// Default time that a route or listener waits for a cluster to warm.
-pub const DEFAULT_WARMING_TIMEOUT: Duration = Duration::from_secs(2);
+pub const DEFAULT_WARMING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Variant of the xDS protocol that the client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl Session {
         match event {
             SessionEvent::Request(request) => self.on_request(request, out),
             SessionEvent::Desired(desired) => self.slots.request(desired),
-            SessionEvent::Expired(Timer::Warming(id)) => {
+            SessionEvent::Expired(Timer::Warming(id) | Timer::FirstWarming(id)) => {
                 self.warming.expire(id);
                 self.dns_barrier.expire(id);
             }

@@ -105,7 +105,11 @@ impl Session {
         self.send_pending(TypeUrl::Cluster, &desired, &deferred, removals, out);
         self.send_empty_responses(&desired, out);
         if let Some(id) = self.warming.wait_for(blockers) {
-            out.push(SessionAction::SetTimer(Timer::Warming(id)));
+            let timer = match self.startup {
+                Startup::Done => Timer::Warming(id),
+                _ => Timer::FirstWarming(id),
+            };
+            out.push(SessionAction::SetTimer(timer));
         }
     }
 

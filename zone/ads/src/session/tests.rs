@@ -247,7 +247,9 @@ impl ScriptedEnvoy {
         for action in actions {
             match action {
                 SessionAction::Send(response) => self.responses.push(response),
-                SessionAction::SetTimer(Timer::Warming(id)) => self.warming_timers.push(id),
+                SessionAction::SetTimer(Timer::Warming(id) | Timer::FirstWarming(id)) => {
+                    self.warming_timers.push(id)
+                }
                 SessionAction::SetTimer(Timer::Stall) => self.has_stall_timer = true,
                 SessionAction::SetTimer(timer) => self.other_timers.push(timer),
                 SessionAction::Report(ProxyEvent::Progress(_) | ProxyEvent::Responded { .. }) => {}
