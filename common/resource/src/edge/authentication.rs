@@ -203,7 +203,13 @@ pub struct BasicAuthentication {
 impl AuthenticationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
-        check_bypasses(&self.intended_bypasses, &self.target_refs, checker);
+        let has_open_routes = self.overridable || !self.exempt_routes.is_empty();
+        check_bypasses(
+            &self.intended_bypasses,
+            &self.target_refs,
+            has_open_routes,
+            checker,
+        );
         checker.reject_if(
             self.overridable && !has_gateway(&self.target_refs),
             "overridable",

@@ -233,7 +233,13 @@ impl ExternalAuthFilter {
 impl AuthorizationPolicy {
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         check_exempt_routes(&self.exempt_routes, &self.target_refs, checker);
-        check_bypasses(&self.intended_bypasses, &self.target_refs, checker);
+        let has_open_routes = !self.exempt_routes.is_empty();
+        check_bypasses(
+            &self.intended_bypasses,
+            &self.target_refs,
+            has_open_routes,
+            checker,
+        );
         let is_empty = self.source_ips.is_none() && self.allow.is_none() && self.external.is_none();
         checker.reject_if(
             is_empty,

@@ -21,9 +21,11 @@ pub struct IntendedBypass {
     pub port: Option<u32>,
 }
 
+/// `has_open_routes` says whether routes can be exempt from the policy. Their rewrites are ways around it.
 pub(super) fn check_bypasses(
     bypasses: &[IntendedBypass],
     targets: &[TargetReference],
+    has_open_routes: bool,
     checker: &mut FieldChecker<'_>,
 ) {
     let is_whole_gateway = |target: &TargetReference| {
@@ -31,8 +33,10 @@ pub(super) fn check_bypasses(
             && target.section_name.is_none()
             && target.tags.is_empty()
     };
+    let covers_all =
+        !has_open_routes && !targets.is_empty() && targets.iter().all(is_whole_gateway);
     checker.reject_if(
-        !bypasses.is_empty() && !targets.is_empty() && targets.iter().all(is_whole_gateway),
+        !bypasses.is_empty() && covers_all,
         "intendedBypasses",
         "has no effect, because no route of a gateway gets around its policy: use exemptRoutes, or target listeners",
     );

@@ -226,7 +226,7 @@ impl ClientTrafficPolicy {
     }
 
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
-        check_bypasses(&self.intended_bypasses, &self.target_refs, checker);
+        check_bypasses(&self.intended_bypasses, &self.target_refs, false, checker);
         checker.reject_if(
             !self.intended_bypasses.is_empty() && !self.requires_certificate(),
             "intendedBypasses",

@@ -267,3 +267,35 @@ fn warnings_after_changes_equal_those_from_scratch() {
     }
     assert!(warnings > 100, "{warnings}");
 }
+
+fn rewriting(name: &str, from: &str, to: &str) -> String {
+    let path = json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": to});
+    let mut rule = json!({"matches": prefix(from)});
+    rule["filters"] = json!([{"type": "URLRewrite", "urlRewrite": {"path": path}}]);
+    route(name, &["a.com"], rule)
+}
+
+#[test]
+fn rewrite_of_exempt_route_to_all_paths_of_a_protected_one_is_reported() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; route public a.com /public; policy staff edge public");
+    for (to, count) in [("/", 1), ("/admin", 1), ("/admin/help", 0), ("/static", 0)] {
+        zone.write(&rewriting("public", "/public", to));
+        assert_eq!(zone.problems().len(), count, "{to}");
+    }
+    zone.write(&rewriting("public", "/public", "/"));
+    zone.write(&intended(
+        &zone,
+        "policy staff edge public",
+        r#"{"hostname":"a.com"}"#,
+    ));
+    assert_eq!(zone.problems(), [""; 0]);
+}
+
+#[test]
+fn rewrite_that_changes_nothing_is_no_other_way() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write(&rewriting("admin", "/admin", "/admin"));
+    zone.write(r"policy staff admin; route php a.com ~.*\.php");
+    assert_eq!(zone.problems(), [""; 0]);
+}

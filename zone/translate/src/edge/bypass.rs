@@ -204,6 +204,14 @@ fn check_sets(host: &ir::VirtualHost) -> BTreeSet<CheckSet> {
     let mut last = None;
     for route in &host.routes {
         let protection = &route.rule.protection;
+        // The rewrite of an exempt route is compared even if all routes have the same policies.
+        if protection
+            .as_ref()
+            .is_some_and(|known| !known.waived.is_empty())
+            && paths::changes_path(route)
+        {
+            sets.insert(CheckSet::new());
+        }
         // Most routes share the protection of their listener.
         let address = Some(protection.as_ref().map(Arc::as_ptr));
         if address != last && matches!(route.rule.action, ir::Action::Forward(_)) {

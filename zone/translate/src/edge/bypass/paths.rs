@@ -9,6 +9,14 @@ use crate::edge::path_index;
 
 const ALL_PATHS: PathMatch = PathMatch::Prefix(String::new());
 
+/// Returns whether the route has a rewrite, other than one that replaces its prefix with itself.
+pub(super) fn changes_path(route: &Route) -> bool {
+    match (&route.rewrite, &route.matcher.path) {
+        (Some(PathRewrite::Prefix(new)), PathMatch::Prefix(old)) => new != old,
+        (rewrite, _) => rewrite.is_some(),
+    }
+}
+
 /// Returns the [key](path_index::key) of the paths that the backend receives.
 pub(super) fn start_of(route: &Route) -> String {
     path_index::key(&received(route).path)

@@ -13,7 +13,7 @@ use torii_protection::overlap::{
 };
 
 use super::backends;
-use super::paths::{in_lowercase, is_ambiguous, received, rewritten};
+use super::paths::{changes_path, in_lowercase, is_ambiguous, received, rewritten};
 use crate::edge::path_index::{self, PathIndex};
 use crate::edge::precedence::path_condition;
 
@@ -99,6 +99,27 @@ impl<'a> Way<'a> {
                 && implies_conditions([matcher; 2], &other.matcher)
                 && is_within(&matcher.path, &other.matcher.path, steps)
         })
+    }
+
+    /// Returns whether its requests need `check` for the paths of `protected`, and do not get it. An exemption
+    /// is for the paths that a route matches, so it does not cover a rewrite to all those of another.
+    fn avoids(
+        self,
+        check: &AccessCheck,
+        protected: &HttpMatch,
+        received: &HttpMatch,
+        steps: &mut usize,
+    ) -> bool {
+        let route = self.route();
+        if route.lacks(check) {
+            return true;
+        }
+        changes_path(route)
+            && route
+                .checks()
+                .iter()
+                .all(|other| other.digest != check.digest)
+            && !is_narrower(&received.path, &protected.path, steps)
     }
 
     /// Returns whether it is a copy of a later match whose own path has become a condition.
@@ -214,7 +235,7 @@ pub(super) fn compare(
         .iter()
         .all(|way| way.gateway.is_some() && way.gateway == ways[0].gateway);
     // Within one host, only a rewrite leads around a check.
-    if has_one_host && ways.iter().all(|way| way.route().rewrite.is_none())
+    if has_one_host && ways.iter().all(|way| !changes_path(way.route()))
         || has_one_gateway
         || ways.iter().all(|way| way.route().checks().is_empty())
     {
@@ -253,12 +274,12 @@ pub(super) fn compare(
             let way = ways[position];
             let Way { host, port, .. } = way;
             let is_decided =
-                way.route().rewrite.is_none() && protected.hosts.contains(&way.host_key());
+                !changes_path(way.route()) && protected.hosts.contains(&way.host_key());
             if is_decided
                 || way
                     .gateway
                     .is_some_and(|gateway| protected.gateways.contains(gateway))
-                || !way.route().lacks(check)
+                || !way.avoids(check, matcher, &received[position], steps)
                 || check.is_intended(&host.domain, port)
                 || !may_overlap(matcher, &received[position])
             {
@@ -336,7 +357,7 @@ fn group_by_check<'a>(ways: &[Way<'a>], received: &[HttpMatch]) -> Vec<Protected
             }
             alike[at].members.push(position);
             alike[at].gateways.extend(way.gateway);
-            if way.route().rewrite.is_none() {
+            if !changes_path(way.route()) {
                 alike[at].hosts.insert(way.host_key());
             }
         }
