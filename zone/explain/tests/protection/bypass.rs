@@ -299,3 +299,22 @@ fn rewrite_that_changes_nothing_is_no_other_way() {
     zone.write(r"policy staff admin; route php a.com ~.*\.php");
     assert_eq!(zone.problems(), [""; 0]);
 }
+
+#[test]
+fn protected_route_that_answers_by_itself_keeps_its_warning() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("route admin a.com /admin; policy staff admin; route other b.com /");
+    zone.write("{type: HTTPRouteFilter, name: closed.ns, spec: {targetRefs: [{kind: HTTPRoute, name: admin}], directResponse: {statusCode: 503}}}");
+    zone.expect_problem(POLICY, "is bypassed on host b.com");
+}
+
+#[test]
+fn protected_route_without_backend_keeps_its_requests() {
+    let mut zone = Zone::new("HTTPRoute");
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"hostname": "b.com"}});
+    let rule = json!({"matches": [{"path": {"value": "/admin"}}], "filters": [redirect]});
+    let spec = json!({"parentRefs": [{"name": "edge"}], "rules": [rule]});
+    let admin = json!({"type": "HTTPRoute", "name": "admin.ns", "spec": spec});
+    zone.write(&format!("route app a.com /; {admin}; policy staff admin"));
+    zone.expect("a.com/admin 403, a.com/ 200");
+}

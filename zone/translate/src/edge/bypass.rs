@@ -193,12 +193,18 @@ impl DeliveryIndex {
     }
 }
 
+/// Includes those of a protected route that a policy makes answer by itself.
 fn backends(route: &ir::Route) -> impl Iterator<Item = &str> {
-    let clusters = route.rule.action.clusters();
+    let withheld = route
+        .rule
+        .protection
+        .iter()
+        .flat_map(|known| &known.withheld_clusters);
+    let clusters = route.rule.action.clusters().chain(withheld);
     clusters.flat_map(|cluster| backends_of_cluster(cluster))
 }
 
-/// Returns the different sets of checks that the forwarding routes of a host have.
+/// Returns the different sets of checks that the routes with backends of a host have.
 fn check_sets(host: &ir::VirtualHost) -> BTreeSet<CheckSet> {
     let mut sets = BTreeSet::new();
     let mut last = None;
@@ -214,7 +220,7 @@ fn check_sets(host: &ir::VirtualHost) -> BTreeSet<CheckSet> {
         }
         // Most routes share the protection of their listener.
         let address = Some(protection.as_ref().map(Arc::as_ptr));
-        if address != last && matches!(route.rule.action, ir::Action::Forward(_)) {
+        if address != last && backends(route).next().is_some() {
             last = address;
             let known = protection.iter();
             let checks = known.flat_map(|known| known.checks.iter().chain(&known.waived));

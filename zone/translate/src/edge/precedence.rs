@@ -281,7 +281,8 @@ fn avoided_check<'a>(route: &'a Route, other: &Route) -> Option<&'a Source> {
         .collect();
     let is_backend =
         |cluster: &Arc<str>| backends_of_cluster(cluster).any(|name| backends.contains(&name));
-    reached.any(is_backend).then_some(&check.source)
+    // Without a backend, the check is for the path, whoever serves it.
+    (backends.is_empty() || reached.any(is_backend)).then_some(&check.source)
 }
 
 fn condition_bytes(route: &Route) -> usize {

@@ -111,6 +111,9 @@ impl<'a> Way<'a> {
         steps: &mut usize,
     ) -> bool {
         let route = self.route();
+        if !matches!(route.rule.action, ir::Action::Forward(_)) {
+            return false;
+        }
         if route.lacks(check) {
             return true;
         }
@@ -147,7 +150,8 @@ impl<'a> Way<'a> {
 }
 
 fn shares_backend(route: &Route, other: &Route) -> bool {
-    backends(route).any(|backend| backends(other).any(|same| same == backend))
+    matches!(route.rule.action, ir::Action::Forward(_))
+        && backends(route).any(|backend| backends(other).any(|same| same == backend))
 }
 
 /// The routes that send the same requests to the backend with one check.
