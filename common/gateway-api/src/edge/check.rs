@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use torii_ir::Source;
 use torii_ir::edge::{AccessCheck, RuleName};
-use torii_ir::name::ANY_HOST;
 use torii_resource::edge::{Exemptions, ExternalService, FieldRole, PolicyFields, PolicySpec};
 use torii_resource::gateway_api::SourceMeta;
 
@@ -34,10 +33,9 @@ pub(super) fn of_policy(
         route: route.name.clone(),
         rule: route.section_name.clone(),
     });
-    let bypasses = bypasses.iter().map(|bypass| {
-        let hostname = bypass.hostname.as_deref().unwrap_or(ANY_HOST);
-        (hostname.to_owned(), bypass.port)
-    });
+    let bypasses = bypasses
+        .iter()
+        .map(|bypass| (bypass.hostname.clone(), bypass.port));
     Some(Arc::new(AccessCheck {
         source: source.clone(),
         digest: fields.restriction_digest(),
@@ -64,7 +62,7 @@ pub(super) fn of_filter(
 /// Returns the check of client certificates that a Gateway requires at `source`. The ports in its `perPort` have
 /// what its owner intends.
 pub(crate) fn of_frontend(source: &Source, ports: impl Iterator<Item = u32>) -> Arc<AccessCheck> {
-    let bypasses = ports.map(|port| (ANY_HOST.to_owned(), Some(port)));
+    let bypasses = ports.map(|port| (None, Some(port)));
     Arc::new(AccessCheck {
         source: source.clone(),
         // A port with other CAs has them on purpose too.

@@ -29,8 +29,8 @@ pub struct AccessCheck {
     pub digest: [u8; 32],
     /// The rules that may serve its requests without it.
     pub exempt_rules: Vec<RuleName>,
-    /// Where routes may reach its backends without it: each a hostname or wildcard, and a port or any.
-    pub intended_bypasses: Vec<(String, Option<u32>)>,
+    /// Where routes may reach its backends without it: each a hostname or wildcard, and a port. `None` is any.
+    pub intended_bypasses: Vec<(Option<String>, Option<u32>)>,
 }
 
 impl AccessCheck {
@@ -39,7 +39,11 @@ impl AccessCheck {
         self.intended_bypasses
             .iter()
             .any(|(hostname, intended_port)| {
-                covers(hostname, domain) && intended_port.is_none_or(|intended| intended == port)
+                // A warning calls the hosts that no route names `*`, and its fix must not mark all others.
+                let has_host = hostname
+                    .as_deref()
+                    .is_none_or(|name| name == domain || name != "*" && covers(name, domain));
+                has_host && intended_port.is_none_or(|intended| intended == port)
             })
     }
 }

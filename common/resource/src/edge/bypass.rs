@@ -13,7 +13,8 @@ const MAX_BYPASSES: usize = 64;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct IntendedBypass {
-    /// A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all hostnames.
+    /// A hostname, a wildcard such as `*.example.com`, or `*` for the routes without hostnames. Defaults to
+    /// all hostnames.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// The port of a listener. Defaults to all ports.

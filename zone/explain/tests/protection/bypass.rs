@@ -32,6 +32,7 @@ fn second_hostname_is_reported_until_it_is_protected_or_intended() {
             (r#"{"port":80}"#, 0),
             (r#"{"hostname":"www.a.com","port":81}"#, 1),
             (r#"{"hostname":"b.com"}"#, 1),
+            (r#"{"hostname":"*"}"#, 1),
         ] {
             zone.write(&intended(&zone, "policy staff admin", bypass));
             assert_eq!(zone.problems().len(), count, "{api} {bypass}");
