@@ -94,7 +94,7 @@ def test_hung_backend_is_red_although_its_clients_give_up_first(shop):
     pod.fault = "hang"
     try:
         with Load(*(lambda seconds=seconds: get("eu-1", timeout=seconds).status for seconds in (2.5, 3, 3.5, 4))):
-            wait_until(lambda: "timeout while waiting for the backend" in str(shop.status()))
+            wait_until(lambda: "the backend does not answer" in str(shop.status()))
     finally:
         pod.fault = None
     wait_until(lambda: get("eu-1").status == 200 and "RequestsFailing" not in str(shop.status()))

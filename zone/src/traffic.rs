@@ -4,6 +4,7 @@
 
 mod activity;
 mod by_proxy;
+mod causes;
 mod failures;
 mod health;
 pub(crate) mod prometheus;

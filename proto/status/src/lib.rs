@@ -40,3 +40,10 @@ mod layouts {
 
     include!(concat!(env!("OUT_DIR"), "/layouts.rs"));
 }
+
+impl traffic::v1::FailureCause {
+    /// Returns whether the gateway has refused the request, and nothing is broken.
+    pub fn is_refusal(self) -> bool {
+        self >= Self::Unmatched
+    }
+}

@@ -3,6 +3,7 @@
 //! Envoy writes one line per request to a named pipe, from a thread that handles no requests. The
 //! pipe is read whether or not the zone is reachable, and counts wait in a bounded table.
 
+mod causes;
 mod entry;
 mod hangs;
 mod hosts;

@@ -11,8 +11,11 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 
 /// In microseconds. Missing unless the response was completed.
 const DURATION: &str = "%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%";
-/// The milliseconds until the client had sent the request, and until the request ended in any way.
-const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%";
+/// The milliseconds until the client had sent the request, and until the request ended in any way. Then the
+/// endpoint.
+const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%,%UPSTREAM_REMOTE_ADDRESS%";
+/// A client can choose the ID on some listeners. It can have a tab but no carriage return, so it comes last.
+const REQUEST_ID: &str = "\r%REQ(X-REQUEST-ID):64%";
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
 const GRPC_STATUS: &str = "\t%GRPC_STATUS_NUMBER%";
 /// The method, host and path before any rewrite, and never the query (decision 048).
@@ -26,11 +29,15 @@ pub fn add(
     agent: &ir::AgentTelemetry,
     snapshot: &mut XdsSnapshot,
 ) {
-    let wait = if agent.traffic_waits { WAIT } else { "" };
+    let (wait, id) = if agent.traffic_waits {
+        (WAIT, REQUEST_ID)
+    } else {
+        ("", "")
+    };
     let http_result = format!("%RESPONSE_CODE%\t{DURATION}{wait}\t%RESPONSE_CODE_DETAILS%");
     let request = match agent.traffic_format {
-        TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}"),
-        TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}"),
+        TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}{id}"),
+        TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}{id}"),
     };
     for listener in listeners {
         let log = |result: &str, route: &str| {

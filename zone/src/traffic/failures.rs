@@ -13,6 +13,7 @@ use torii_resource::ResourceKey;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_status_proto::traffic::v1::{FailureCause, ProxySeries};
 
+use super::causes::describe;
 use super::window::{FailureWindow, RETENTION_SECONDS, RequestResults};
 use crate::problem::problem;
 
@@ -41,10 +42,8 @@ struct ResourceFailures {
 
 impl ResourceFailures {
     fn reason(&self) -> Option<String> {
-        Some(format!(
-            "most requests fail: {}",
-            describe(self.window.cause()?)
-        ))
+        let (cause, advice) = describe(self.window.cause()?);
+        Some(format!("most requests fail: {cause}. {advice}"))
     }
 }
 
@@ -218,44 +217,14 @@ fn request_results(series: &ProxySeries, since_change: Option<u64>) -> RequestRe
         _ if *count == 0 => false,
         FailureCause::Intended => false,
         // Requests that began before the change can time out long after it.
-        FailureCause::Timeout => counts.duration_sum_us / *count / 1_000_000 <= seconds,
+        FailureCause::Timeout | FailureCause::Unanswered => {
+            counts.duration_sum_us / *count / 1_000_000 <= seconds
+        }
         _ => true,
     });
     RequestResults {
         succeeded: outcomes.success + outcomes.redirect + outcomes.client_error,
         failures,
-    }
-}
-
-const fn describe(cause: FailureCause) -> &'static str {
-    match cause {
-        FailureCause::BackendResponse => {
-            "the backend responds with 5xx. Check the application's log"
-        }
-        FailureCause::NoHealthyUpstream => {
-            "no healthy upstream. Check that the backend exists, that its name resolves, and that it passes its health checks"
-        }
-        FailureCause::ConnectionFailure => {
-            "the connection or TLS handshake with the backend fails. Check that the backend is running, and its address and certificate"
-        }
-        FailureCause::Reset => {
-            "the backend resets the connection. Check the application's log, its protocol and TLS settings, and the traffic permissions"
-        }
-        FailureCause::Timeout => {
-            "timeout while waiting for the backend. Check the application and the route's timeout"
-        }
-        FailureCause::Overflow => {
-            "a circuit breaker is open. Check the backend's latency and the connection limits"
-        }
-        FailureCause::Overload => {
-            "the gateway is near its memory limit and refuses requests. Raise the limit, or add replicas"
-        }
-        FailureCause::PolicyService => {
-            "a service that a policy must ask fails or does not respond. Check the authorization service, and the log of `torii dp run`"
-        }
-        FailureCause::Unspecified | FailureCause::Intended => {
-            "the gateway itself responds with 5xx. Check that each rule is valid and has a backend with a weight above 0, then the gateway's access log and patches"
-        }
     }
 }
 

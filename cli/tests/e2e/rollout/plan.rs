@@ -295,7 +295,7 @@ async fn pipe_has_no_credentials(fixture: &Fixture) {
     signal("CONT");
     let line = line.unwrap().unwrap().unwrap();
     assert!(
-        line.ends_with(&format!("/match/0\t-\tGET\t{HOST}\t/web/in-pipe")),
+        line.contains(&format!("/match/0\t-\tGET\t{HOST}\t/web/in-pipe\r")),
         "{line}"
     );
     assert!(!line.contains(TOKEN), "{line}");

@@ -3,9 +3,11 @@
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
 //! status, duration, details, port, cluster and route. An HTTP request adds the gRPC status and, unless
 //! samples are off, the method, host and path. Envoy writes `-` for a missing value.
-//! The duration can be followed by two more times, after commas.
+//! The duration can be followed by two more times, the endpoint and the request ID, after commas.
 
-use torii_status_proto::traffic::v1::{FailureCause, Outcome, RequestSample};
+use torii_status_proto::traffic::v1::{FailedRequest, FailureCause, Outcome, RequestSample};
+
+use super::causes::{self, POLICY_FAILURES, http_failure, tcp_failure};
 
 /// Starts of the response code details with which Envoy reports that a backend failed. The status
 /// can be 200, for gRPC and if the response had begun.
@@ -30,8 +32,6 @@ const DENIALS: [&str; 6] = [
 ];
 /// The start of the details for a token whose key ID is not in the key set.
 const UNKNOWN_KEY: &str = "jwt_authn_access_denied{Jwks_doesn't_have_key";
-/// The details with which Envoy reports that a service of a policy failed.
-const POLICY_FAILURES: [&str; 3] = ["ext_authz_error", "ext_authz_invalid", "rate_limiter_error"];
 
 /// One request or TCP connection.
 #[derive(Debug, PartialEq, Eq)]
@@ -50,6 +50,13 @@ pub(super) struct TrafficEntry<'a> {
     pub(super) is_answered: bool,
     /// For the outcome `Canceled`: how long the client waited after it had sent the whole request.
     pub(super) waited_us: Option<u64>,
+    /// 0 if the client got no response, and for TCP connections.
+    status: u16,
+    details: &'a str,
+    elapsed_ms: u64,
+    /// The address of the last endpoint. Empty if there was none.
+    pub(super) endpoint: &'a str,
+    request_id: &'a str,
 }
 
 impl<'a> TrafficEntry<'a> {
@@ -59,9 +66,39 @@ impl<'a> TrafficEntry<'a> {
         rest.is_some_and(|rest| rest.ends_with('\t'))
     }
 
+    /// Returns why the request failed or was refused. An intended redirect to a login is neither.
+    pub(super) fn problem(&self) -> Option<FailureCause> {
+        if self.request_id.is_empty() || self.outcome == Outcome::Denied && self.status / 100 == 3 {
+            return None;
+        }
+        self.cause.or_else(|| {
+            causes::refusal(
+                self.outcome,
+                self.status,
+                self.details,
+                split_series(self.series).2,
+            )
+        })
+    }
+
+    /// Describes a request that has this [problem](Self::problem). The details stay here, because they can quote it.
+    pub(super) fn to_failed(&self, cause: FailureCause) -> FailedRequest {
+        FailedRequest {
+            status: self.status.into(),
+            cause: cause.into(),
+            endpoint: self.endpoint.to_owned(),
+            request_id: self.request_id.to_owned(),
+            duration_ms: self.elapsed_ms,
+            request: split_sample(self.sample),
+        }
+    }
+
     /// Parses a line, including its newline.
     pub(super) fn parse(line: &'a str) -> Option<Self> {
-        let mut fields = line.strip_suffix('\n')?.splitn(4, '\t');
+        let line = line.strip_suffix('\n')?;
+        let (line, request_id) = line.split_once('\r').unwrap_or((line, "-"));
+        let request_id = if request_id == "-" { "" } else { request_id };
+        let mut fields = line.splitn(4, '\t');
         let status = fields.next()?;
         let duration = fields.next()?;
         let details = fields.next()?;
@@ -81,7 +118,9 @@ impl<'a> TrafficEntry<'a> {
             };
             (outcome, http_failure(outcome, details))
         };
-        let (duration, times) = duration.split_once(',').unwrap_or((duration, ""));
+        let mut parts = duration.splitn(4, ',');
+        let [duration, received, ended, endpoint] =
+            std::array::from_fn(|_| parts.next().filter(|part| *part != "-").unwrap_or(""));
         Some(Self {
             series,
             sample,
@@ -95,16 +134,20 @@ impl<'a> TrafficEntry<'a> {
             },
             is_answered: details == "via_upstream" && cause.is_none(),
             waited_us: match outcome {
-                Outcome::Canceled => waiting_time_us(times),
+                Outcome::Canceled => waiting_time_us(received, ended),
                 _ => None,
             },
+            status: status.parse().unwrap_or(0),
+            details,
+            elapsed_ms: ended.parse().unwrap_or(0),
+            endpoint,
+            request_id,
         })
     }
 }
 
 /// Returns the time since the last byte of the request, or `None` if the client did not send that.
-fn waiting_time_us(times: &str) -> Option<u64> {
-    let (received, ended) = times.split_once(',')?;
+fn waiting_time_us(received: &str, ended: &str) -> Option<u64> {
     let millis = ended
         .parse::<u64>()
         .ok()?
@@ -181,39 +224,6 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
             other => other,
         },
     }
-}
-
-fn http_failure(outcome: Outcome, details: &str) -> Option<FailureCause> {
-    match outcome {
-        Outcome::ServerError => return Some(FailureCause::BackendResponse),
-        Outcome::Failed => {}
-        _ => return None,
-    }
-    // A reset has the form `upstream_reset_WHEN{REASON|DETAIL}`.
-    let mut parts = details.split(['{', '|', ',', '}']);
-    Some(match (parts.next()?, parts.next().unwrap_or("")) {
-        ("fault_filter_abort", _) => FailureCause::Intended,
-        (name, _) if POLICY_FAILURES.contains(&name) => FailureCause::PolicyService,
-        (name, _) if name.starts_with("http1.") => FailureCause::Intended,
-        ("no_healthy_upstream" | "cluster_not_found", _) => FailureCause::NoHealthyUpstream,
-        (_, "remote_connection_failure" | "local_connection_failure" | "connection_timeout") => {
-            FailureCause::ConnectionFailure
-        }
-        ("overload", _) | (_, "overload_manager") => FailureCause::Overload,
-        (_, "overflow") => FailureCause::Overflow,
-        (name, _) if name.starts_with("upstream_reset") => FailureCause::Reset,
-        (name, _) if name.ends_with("_timeout") => FailureCause::Timeout,
-        _ => FailureCause::Unspecified,
-    })
-}
-
-fn tcp_failure(flags: &str) -> Option<FailureCause> {
-    flags.split(',').find_map(|flag| match flag {
-        "UH" | "NC" | "NR" => Some(FailureCause::NoHealthyUpstream),
-        "UF" | "URX" => Some(FailureCause::ConnectionFailure),
-        "UO" => Some(FailureCause::Overflow),
-        _ => None,
-    })
 }
 
 #[cfg(test)]
@@ -309,7 +319,7 @@ mod tests {
             ("rate_limiter_error", FailureCause::PolicyService),
             (
                 "upstream_reset_before_response_started{remote_connection_failure|TLS_error:}",
-                FailureCause::ConnectionFailure,
+                FailureCause::TlsHandshake,
             ),
             (
                 "upstream_reset_before_response_started{connection_termination}",

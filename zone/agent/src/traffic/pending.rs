@@ -7,13 +7,18 @@ use std::time::Instant;
 use tokio::sync::Notify;
 
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
-use torii_status_proto::traffic::v1::{ProxySeries, ProxyTrafficReport};
+use torii_status_proto::traffic::v1::{FailedRequest, ProxySeries, ProxyTrafficReport};
 
 use super::entry::{TrafficEntry, split_sample, split_series};
 use super::hosts::{HostCounts, HostEntry};
 
 /// Number of series from which requests are counted only by port, until the next report.
 const MAX_SERIES: usize = 10_000;
+/// Number of endpoints and of failed requests in a report, from which further ones are left out.
+const MAX_ENDPOINTS: usize = 10_000;
+const MAX_FAILED: usize = 2_000;
+/// Number of failed requests of one series in a report, and that of refused ones.
+const MAX_FAILED_OF_SERIES: usize = 25;
 
 /// The counts that the reader adds to and the reporter takes.
 #[derive(Debug, Default)]
@@ -28,6 +33,8 @@ struct TrafficBatch {
     /// By [`TrafficEntry::series`]. The values get their names when they are taken.
     series: HashMap<String, PendingSeries>,
     hosts: HostCounts,
+    endpoints: usize,
+    failed: usize,
 }
 
 #[derive(Default)]
@@ -53,6 +60,8 @@ impl PendingTraffic {
             since: Instant::now(),
             series: HashMap::new(),
             hosts: HostCounts::default(),
+            endpoints: 0,
+            failed: 0,
         }
     }
 
@@ -66,7 +75,13 @@ impl PendingTraffic {
 
     pub(super) fn count(&self, entry: &TrafficEntry<'_>) {
         let mut batch = self.lock();
-        let TrafficBatch { series, hosts, .. } = batch.get_or_insert_with(|| self.start_batch());
+        let TrafficBatch {
+            series,
+            hosts,
+            endpoints,
+            failed,
+            ..
+        } = batch.get_or_insert_with(|| self.start_batch());
         if let Some(by_host) = HostEntry::of_request(entry) {
             hosts.count(&by_host);
         }
@@ -74,7 +89,7 @@ impl PendingTraffic {
         if entry.is_health_check() {
             return;
         }
-        let add_to = |pending: &mut PendingSeries| {
+        let mut add_to = |pending: &mut PendingSeries| {
             pending.requests += 1;
             pending.has_unknown_key |= entry.has_unknown_key;
             if !entry.sample.is_empty() && rand::random_range(0..pending.requests) == 0 {
@@ -88,6 +103,17 @@ impl PendingTraffic {
             );
             if let Some(cause) = entry.cause {
                 *series.failures.entry(cause.into()).or_default() += 1;
+            }
+            count_endpoint(entry, series, endpoints);
+            if let Some(cause) = entry.problem() {
+                let is_alike =
+                    |other: &&FailedRequest| other.cause().is_refusal() == cause.is_refusal();
+                if *failed < MAX_FAILED
+                    && series.failed.iter().filter(is_alike).count() < MAX_FAILED_OF_SERIES
+                {
+                    *failed += 1;
+                    series.failed.push(entry.to_failed(cause));
+                }
             }
         };
         if let Some(known) = series.get_mut(entry.series) {
@@ -134,6 +160,26 @@ impl PendingTraffic {
     fn lock(&self) -> MutexGuard<'_, Option<TrafficBatch>> {
         // The counts are consistent after every statement, so poisoning can be ignored.
         self.batch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Counts a request that its endpoint has answered or failed. `total` is the number of endpoints in the report.
+fn count_endpoint(entry: &TrafficEntry<'_>, series: &mut ProxySeries, total: &mut usize) {
+    if entry.endpoint.is_empty() || !entry.is_answered && entry.cause.is_none() {
+        return;
+    }
+    if !series.endpoints.contains_key(entry.endpoint) && *total < MAX_ENDPOINTS {
+        *total += 1;
+        series
+            .endpoints
+            .entry(entry.endpoint.to_owned())
+            .or_default();
+    }
+    if let Some(counts) = series.endpoints.get_mut(entry.endpoint) {
+        match entry.cause {
+            Some(cause) => *counts.failures.entry(cause.into()).or_default() += 1,
+            None => counts.succeeded += 1,
+        }
     }
 }
 
