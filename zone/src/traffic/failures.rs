@@ -1,12 +1,13 @@
-//! Finds the routes and gateways whose requests mostly fail. Pure: times are seconds of the caller.
+//! Finds the rules, endpoints and gateways whose requests fail. Pure: times are seconds of the caller.
 //! Only those with a recent failure have any state.
 
 use std::cell::LazyCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use torii_api_types::status::{ProblemCode, original_key};
-use torii_api_types::traffic::{OutcomeCounts, route_key};
+use torii_api_types::traffic::{OutcomeCounts, RouteName, route_key};
 use torii_index::ProxyId;
 use torii_ir as ir;
 use torii_resource::ResourceKey;
@@ -22,28 +23,67 @@ const REPORT_DELAY_SECONDS: u64 = 3;
 /// Time without a failure on the proxy that a problem names, after which it names another.
 const PROXY_RETENTION_SECONDS: u64 = 20;
 
+/// Number of endpoints of one resource from which further ones are not watched.
+const MAX_ENDPOINTS: usize = 100;
+
 /// The recent failures of all gateways. Keys are [`original_key`]s, as in the names of Envoy routes.
 #[derive(Debug, Default)]
 pub(super) struct FailureDetector {
     /// By route or gateway, then by the stored key of the gateway.
-    resources: BTreeMap<ResourceKey, BTreeMap<ResourceKey, ResourceFailures>>,
+    resources: BTreeMap<ResourceKey, BTreeMap<ResourceKey, BTreeMap<Finding, Failures>>>,
     /// When resources with recent failures were changed.
     changed_at: BTreeMap<ResourceKey, u64>,
 }
 
+/// What can be wrong with a route or gateway, the most serious first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Finding {
+    /// Most requests fail, of the rule with this index or of a whole gateway.
+    Most(Option<usize>),
+    /// Most of the requests that one endpoint gets fail.
+    Endpoint(SocketAddr),
+    /// Some requests of a rule fail.
+    Some(usize),
+}
+
+impl Finding {
+    /// A tenth, so that chance does not hide the failure of a fifth for long.
+    const fn share(&self) -> f64 {
+        match self {
+            Self::Most(_) | Self::Endpoint(_) => 0.5,
+            Self::Some(_) => 0.1,
+        }
+    }
+
+    const fn rule(&self) -> Option<usize> {
+        match *self {
+            Self::Most(rule) => rule,
+            Self::Endpoint(_) => None,
+            Self::Some(rule) => Some(rule),
+        }
+    }
+}
+
 #[derive(Debug)]
-struct ResourceFailures {
+struct Failures {
     /// The key in the zone's store.
     stored: ResourceKey,
+    /// The path of the rule. Empty if the finding has none.
+    field: String,
     window: FailureWindow,
     /// A proxy with failures, and the time of its last one.
     proxy: (ProxyId, u64),
 }
 
-impl ResourceFailures {
-    fn reason(&self) -> Option<String> {
+impl Failures {
+    fn reason(&self, finding: &Finding) -> Option<String> {
         let (cause, advice) = describe(self.window.cause()?);
-        Some(format!("most requests fail: {cause}. {advice}"))
+        let subject = match finding {
+            Finding::Most(_) => "most requests".to_owned(),
+            Finding::Endpoint(address) => format!("most requests to endpoint {address}"),
+            Finding::Some(_) => "over a tenth of the requests".to_owned(),
+        };
+        Some(format!("{subject} fail: {cause}. {advice}"))
     }
 }
 
@@ -60,14 +100,7 @@ impl FailureDetector {
             return;
         };
         let tcp = LazyCell::new(|| tcp_routes(served));
-        let stored_keys = LazyCell::new(|| {
-            let http = served.routes().map(|route| route.id.resource.key());
-            let keys = http
-                .chain(tcp.values().flatten().cloned())
-                .chain([gateway.clone()]);
-            keys.map(|key| (original_key(&key), key))
-                .collect::<BTreeMap<_, _>>()
-        });
+        let subjects = LazyCell::new(|| subjects(served, &gateway, &tcp));
         let direct_responses = LazyCell::new(|| {
             let routes = served
                 .routes()
@@ -76,42 +109,61 @@ impl FailureDetector {
                 .map(|route| route.id.to_string())
                 .collect::<BTreeSet<_>>()
         });
-        let mut sums: BTreeMap<ResourceKey, RequestResults> = BTreeMap::new();
+        let mut sums: BTreeMap<(ResourceKey, Finding), RequestResults> = BTreeMap::new();
         for series in report {
-            let mut keys: Vec<ResourceKey> = if series.route.is_empty() {
+            let mut routes: Vec<ResourceKey> = if series.route.is_empty() {
                 let routes = tcp.get(&(series.port, series.cluster.clone()));
                 routes.into_iter().flatten().map(original_key).collect()
             } else {
                 vec![route_key(&proxy.mesh, &series.route)]
             };
-            keys.retain(|key| !key.kind.as_str().is_empty());
-            keys.push(original_key(&gateway));
-            let changed_at = keys.iter().filter_map(|key| self.changed_at.get(key)).max();
+            routes.retain(|key| !key.kind.as_str().is_empty());
+            let whole = original_key(&gateway);
+            let changed_at = routes
+                .iter()
+                .chain([&whole])
+                .filter_map(|key| self.changed_at.get(key))
+                .max();
             let mut results = request_results(series, changed_at.map(|second| now - second));
             // Envoy's details do not tell a response that the user asked for from that of an invalid rule.
             results.failures.retain(|cause, _| {
                 *cause != FailureCause::Unspecified || !direct_responses.contains(&series.route)
             });
-            for key in keys {
-                sums.entry(key).or_default().add(&results);
+            let mut add = |key: &ResourceKey, finding, results: &RequestResults| {
+                sums.entry((key.clone(), finding)).or_default().add(results);
+            };
+            add(&whole, Finding::Most(None), &results);
+            // A TCP or TLS route has one rule.
+            let rule = RouteName::parse(&series.route).rule.parse().unwrap_or(0);
+            for route in &routes {
+                add(route, Finding::Most(Some(rule)), &results);
+                add(route, Finding::Some(rule), &results);
+                for (address, of_endpoint) in endpoint_results(series, &results) {
+                    add(route, Finding::Endpoint(address), &of_endpoint);
+                }
             }
         }
-        for (key, results) in sums {
+        for ((key, finding), results) in sums {
             let has_failures = results.failed() > 0;
             if !has_failures && !self.resources.contains_key(&key) {
                 continue;
             }
             let gateways = self.resources.entry(key.clone()).or_default();
-            let failures = match gateways.entry(gateway.clone()) {
+            let findings = gateways.entry(gateway.clone()).or_default();
+            let is_full =
+                matches!(finding, Finding::Endpoint(_)) && findings.len() >= MAX_ENDPOINTS;
+            let failures = match findings.entry(finding) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(_) if !has_failures => continue,
+                Entry::Vacant(_) if !has_failures || is_full => continue,
                 Entry::Vacant(entry) => {
-                    let Some(stored) = stored_keys.get(&key) else {
+                    let Some((stored, field)) = subjects.get(&(key, entry.key().rule())) else {
                         continue;
                     };
-                    entry.insert(ResourceFailures {
+                    let window = FailureWindow::new(entry.key().share());
+                    entry.insert(Failures {
                         stored: stored.clone(),
-                        window: FailureWindow::default(),
+                        field: field.clone(),
+                        window,
                         proxy: (proxy.clone(), now),
                     })
                 }
@@ -142,37 +194,103 @@ impl FailureDetector {
         self.changed_at
             .retain(|_, second| now - *second < RETENTION_SECONDS);
         self.resources.retain(|_, gateways| {
-            gateways.retain(|_, failures| failures.window.finish_second(now));
+            gateways.retain(|_, findings| {
+                findings.retain(|_, failures| failures.window.finish_second(now));
+                !findings.is_empty()
+            });
             !gateways.is_empty()
         });
     }
 
-    /// Returns the reason of a route's problem on a gateway. Both keys are those in the store.
+    /// Returns the reason of the error of a route's first failing rule on a gateway. Both keys are those in the store.
     pub(super) fn reason(&self, gateway: &ResourceKey, route: &ResourceKey) -> Option<String> {
-        let failures = self.resources.get(&original_key(route))?.get(gateway)?;
-        if failures.stored != *route {
-            return None;
-        }
-        failures.reason()
+        let findings = self.resources.get(&original_key(route))?.get(gateway)?;
+        findings
+            .iter()
+            .filter(|(finding, failures)| {
+                matches!(finding, Finding::Most(_)) && failures.stored == *route
+            })
+            .find_map(|(finding, failures)| failures.reason(finding))
     }
 
-    /// Returns an error for each failing gateway, and for each route and gateway on which it fails.
-    pub(super) fn problems(&self) -> impl Iterator<Item = Problem> {
-        let all = self.resources.values().flat_map(BTreeMap::values);
-        all.filter_map(|failures| {
-            let reason = failures.reason()?;
-            Some(Problem {
-                proxy: failures.proxy.0.to_string(),
-                ..problem(
-                    ProblemCode::RequestsFailing,
-                    &failures.stored,
-                    Severity::Error,
-                    "",
-                    reason,
-                )
-            })
-        })
+    /// Returns an error for each failing gateway and rule, and warnings for the routes that have none.
+    pub(super) fn problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for findings in self.resources.values().flat_map(BTreeMap::values) {
+            let mut has_error = false;
+            for (finding, failures) in findings {
+                let Some(reason) = failures.reason(finding) else {
+                    continue;
+                };
+                let (code, severity) = match finding {
+                    Finding::Most(_) => (ProblemCode::RequestsFailing, Severity::Error),
+                    _ if has_error => break,
+                    Finding::Endpoint(_) => (ProblemCode::EndpointsFailing, Severity::Warning),
+                    Finding::Some(_) => (ProblemCode::RequestsFailing, Severity::Warning),
+                };
+                has_error |= severity == Severity::Error;
+                problems.push(Problem {
+                    proxy: failures.proxy.0.to_string(),
+                    ..problem(code, &failures.stored, severity, &failures.field, reason)
+                });
+            }
+        }
+        problems
     }
+}
+
+/// Returns the stored key and the field of a gateway, its routes and their rules, by the original key and the rule.
+fn subjects(
+    served: &ir::Gateway,
+    gateway: &ResourceKey,
+    tcp: &BTreeMap<(u32, String), BTreeSet<ResourceKey>>,
+) -> BTreeMap<(ResourceKey, Option<usize>), (ResourceKey, String)> {
+    let mut all = BTreeMap::new();
+    let mut add = |key: &ResourceKey, rule, field: &str| {
+        all.insert((original_key(key), rule), (key.clone(), field.to_owned()));
+    };
+    add(gateway, None, "");
+    for key in tcp.values().flatten() {
+        add(key, Some(0), "");
+    }
+    for route in served.routes() {
+        let key = route.id.resource.key();
+        let field = route.source.field.split(".matches").next();
+        add(&key, None, "");
+        add(&key, Some(route.id.rule), field.unwrap_or_default());
+    }
+    all
+}
+
+/// Returns the results of each endpoint of a series, with only the causes that count in its `whole` results.
+fn endpoint_results(
+    series: &ProxySeries,
+    whole: &RequestResults,
+) -> Vec<(SocketAddr, RequestResults)> {
+    let mut all = Vec::new();
+    for (address, counts) in &series.endpoints {
+        let Ok(address) = address.parse() else {
+            continue;
+        };
+        let mut failures = BTreeMap::new();
+        for (cause, total) in &whole.failures {
+            let count = counts.failures.get(&i32::from(*cause)).copied();
+            failures.extend(
+                count
+                    .filter(|count| *count > 0)
+                    .map(|count| (*cause, count.min(*total))),
+            );
+        }
+        let succeeded = counts.succeeded.min(whole.succeeded);
+        all.push((
+            address,
+            RequestResults {
+                succeeded,
+                failures,
+            },
+        ));
+    }
+    all
 }
 
 /// Returns the TCP and TLS routes by port and cluster. Their connections have no route name.

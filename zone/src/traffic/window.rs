@@ -1,7 +1,8 @@
-//! Decides whether most requests of one route or gateway fail. Pure: times are seconds of the caller.
+//! Decides whether more than some share of the requests of one rule, endpoint or gateway fail.
+//! Pure: times are seconds of the caller.
 //!
-//! The state changes only on a majority that chance does not explain. A busy route therefore changes
-//! within seconds, a quiet one when it has had enough requests, and one near 50% rarely.
+//! The state changes only on a difference that chance does not explain. A busy route therefore changes
+//! within seconds, a quiet one when it has had enough requests, and one near the share rarely.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -49,16 +50,17 @@ impl RequestResults {
     }
 }
 
-/// Returns whether `count` exceeds an even split with `rest` by two standard deviations.
-fn is_clear_majority(count: u64, rest: u64) -> bool {
-    let count = count as f64;
-    let rest = rest as f64;
-    count - rest > 2.0 * (count + rest).sqrt()
+/// Returns whether `count` exceeds its `share` of itself and `rest` by two standard deviations.
+fn is_clearly_above(share: f64, count: u64, rest: u64) -> bool {
+    let total = count as f64 + rest as f64;
+    count as f64 > share.mul_add(total, 2.0 * (total * share * (1.0 - share)).sqrt())
 }
 
-/// The recent requests of a route or gateway, from its first failure on.
-#[derive(Debug, Default)]
+/// The recent requests of a rule, endpoint or gateway, from its first failure on.
+#[derive(Debug)]
 pub(super) struct FailureWindow {
+    /// The share of failures that is a problem, between 0 and 1.
+    share: f64,
     /// The seconds that had requests, newest first.
     samples: VecDeque<(u64, RequestResults)>,
     last_failure: u64,
@@ -66,7 +68,21 @@ pub(super) struct FailureWindow {
 }
 
 impl FailureWindow {
-    /// Returns the main cause while most requests fail.
+    pub(super) const fn new(share: f64) -> Self {
+        Self {
+            share,
+            samples: VecDeque::new(),
+            last_failure: 0,
+            cause: None,
+        }
+    }
+
+    /// Returns whether failures are more than its share of `results`.
+    fn exceeds_share(&self, results: &RequestResults) -> bool {
+        results.failed() as f64 * (1.0 - self.share) > results.succeeded as f64 * self.share
+    }
+
+    /// Returns the main cause while too many requests fail.
     pub(super) const fn cause(&self) -> Option<FailureCause> {
         self.cause
     }
@@ -100,11 +116,11 @@ impl FailureWindow {
         let mut failing_samples = 0;
         let start = self.samples.iter().position(|(second, results)| {
             sum.add(results);
-            failing_samples += u64::from(results.failed() > results.succeeded);
+            failing_samples += u64::from(self.exceeds_share(results));
             now - second >= MIN_FAILING_SECONDS
                 && failing_samples >= MIN_FAILING_SECONDS
                 && sum.failed() >= MIN_FAILURES
-                && is_clear_majority(sum.failed(), sum.succeeded)
+                && is_clearly_above(self.share, sum.failed(), sum.succeeded)
         });
         if let Some(start) = start {
             // Earlier successes are no evidence of a recovery.
@@ -120,9 +136,10 @@ impl FailureWindow {
             if sum.failed() == 0 && now - self.last_failure >= QUIET_SECONDS {
                 return true;
             }
-            now - second >= MIN_RECOVERY_SECONDS && is_clear_majority(sum.succeeded, sum.failed())
+            now - second >= MIN_RECOVERY_SECONDS
+                && is_clearly_above(1.0 - self.share, sum.succeeded, sum.failed())
         });
-        succeeds || self.samples.len() == MAX_SAMPLES && sum.succeeded >= sum.failed()
+        succeeds || self.samples.len() == MAX_SAMPLES && !self.exceeds_share(&sum)
     }
 
     fn is_idle(&self, now: u64) -> bool {
