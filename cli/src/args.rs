@@ -54,6 +54,7 @@ pub(crate) enum Command {
     Delete(delete::Delete),
     Status(status::ShowStatus),
     Top(top::Top),
+    Failures(crate::commands::failures::Failures),
     Console(console::OpenConsole),
     Explain(Box<explain::Explain>),
     ApiResources(api_resources::ApiResources),

@@ -24,6 +24,7 @@ pub(crate) mod dp;
 pub(crate) mod edit;
 pub(crate) mod exec_child;
 pub(crate) mod explain;
+pub(crate) mod failures;
 pub(crate) mod generate;
 pub(crate) mod get;
 pub(crate) mod global;

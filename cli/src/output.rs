@@ -5,6 +5,7 @@ pub(crate) mod data;
 pub(crate) mod error;
 pub(crate) mod expiry;
 pub(crate) mod explanation;
+pub(crate) mod failures;
 pub(crate) mod format;
 pub(crate) mod issue;
 pub(crate) mod progress;

@@ -76,6 +76,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Delete(command) => command.run(terminal).await,
         Command::Status(command) => command.run(terminal).await,
         Command::Top(command) => command.run(terminal).await,
+        Command::Failures(command) => command.run(terminal).await,
         Command::Console(command) => command.run(terminal).await,
         Command::Explain(command) => command.run(terminal).await,
         Command::ApiResources(command) => command.run(terminal).await,

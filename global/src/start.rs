@@ -286,6 +286,7 @@ pub async fn run(
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)
         .with_admission_hooks(Arc::new(hooks))
         .with_key_users(Arc::new(queries.clone()))
+        .with_failures(Arc::new(queries.clone()))
         .with_oidc_providers(oidc_providers.clone())
         .with_traffic(shared.traffic.all.clone())
         .with_audit_log(audit_log.clone())

@@ -2,6 +2,7 @@
 
 mod connection;
 mod explain;
+mod failures;
 mod key_users;
 mod peer;
 mod plan;

@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod config_dump;
 mod envoy_admin;
 pub(crate) mod explain;
+mod failures;
 pub(crate) mod plan;
 pub(crate) mod proxy_query;
 mod route_list;

@@ -317,6 +317,7 @@ impl Components {
             snapshots: snapshots.clone(),
             endpoint_health: endpoint_health.clone(),
             admin_streams: AdminStreams::default(),
+            traffic: traffic.clone(),
             access: Arc::new(ZoneAccess::new(config, &identity.ca_pem, &store)),
         };
         let rollouts = RolloutRunner {
@@ -444,6 +445,7 @@ impl Components {
         .with_admission_hooks(Arc::new(LastKnownGood))
         .with_protection(Arc::clone(&kds_client.queries.planner.protection))
         .with_key_users(Arc::new(kds_client.queries.clone()))
+        .with_failures(Arc::new(kds_client.queries.clone()))
         .with_audit_log(self.audit_log.clone())
         .with_stop(shutdown.token())
         .with_traffic(kds_client.traffic.reports.clone())

@@ -5,6 +5,7 @@
 mod activity;
 mod by_proxy;
 mod causes;
+mod failed_requests;
 mod failures;
 mod health;
 pub(crate) mod prometheus;
@@ -23,11 +24,12 @@ use std::time::{Duration, Instant};
 use tokio::time::MissedTickBehavior;
 
 use torii_api::traffic::ZoneTrafficReports;
-use torii_api_types::traffic::STEP;
+use torii_api_types::traffic::{FailureQuery, RequestFailure, STEP};
 use torii_runtime::clock;
-use torii_status_proto::traffic::v1::ReceivedTraffic;
+use torii_status_proto::traffic::v1::{FailureCause, ReceivedTraffic};
 
 pub(crate) use by_proxy::{CountsByProxy, ProxyCollector, SeriesKey};
+use failed_requests::FailedRequests;
 pub(crate) use health::TrafficHealth;
 pub(crate) use rate_limit_service::ProxyRateLimitService;
 use rate_limits::RateLimitTable;
@@ -44,6 +46,7 @@ pub(crate) struct TrafficCounters {
     table: Arc<Mutex<TrafficTable>>,
     rate_limits: Arc<Mutex<RateLimitTable>>,
     samples: Arc<Mutex<SampleTable>>,
+    failed: Arc<Mutex<FailedRequests>>,
     started: Instant,
     pub(crate) by_proxy: ProxyCollector,
     /// Has the zone's own report, as of the last step.
@@ -58,6 +61,7 @@ impl TrafficCounters {
             table: Arc::new(Mutex::new(TrafficTable::new(max_series))),
             rate_limits: Arc::default(),
             samples: Arc::default(),
+            failed: Arc::default(),
             started: Instant::now(),
             by_proxy: ProxyCollector::default(),
             reports: ZoneTrafficReports::default(),
@@ -73,6 +77,7 @@ impl TrafficCounters {
             self.rate_limits().expire(Instant::now());
             self.samples()
                 .expire(self.uptime().as_secs(), &mut rand::rng());
+            self.failed().expire(clock::now());
             let report = self.lock().finish_step();
             self.reports.replace(ReceivedTraffic {
                 zone: self.zone.to_string(),
@@ -91,6 +96,19 @@ impl TrafficCounters {
     /// Returns the samples of a gateway's recent requests.
     pub(crate) fn samples_of(&self, gateway: &CountedGateway) -> Vec<WeightedSample> {
         self.samples().of_gateway(gateway)
+    }
+
+    /// Returns the recent failed requests that a query selects, without their policies.
+    pub(crate) fn failed_requests(
+        &self,
+        query: &FailureQuery,
+    ) -> Vec<(FailureCause, RequestFailure)> {
+        self.failed().find(query, &self.zone)
+    }
+
+    fn failed(&self) -> MutexGuard<'_, FailedRequests> {
+        // Nothing that runs under the lock panics.
+        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn samples(&self) -> MutexGuard<'_, SampleTable> {

@@ -22,7 +22,10 @@ const GROUPS: [(&str, &[&str]); 4] = [
         "Check and roll out changes",
         &["diff", "test", "plan", "rollout"],
     ),
-    ("Observe", &["status", "top", "explain", "inspect", "audit"]),
+    (
+        "Observe",
+        &["status", "top", "failures", "explain", "inspect"],
+    ),
 ];
 
 /// The other commands, which share lines.
@@ -32,8 +35,8 @@ const OTHERS: [(&[&str], &str); 5] = [
         "Choose a control plane, and see your permissions",
     ),
     (
-        &["generate", "tokens"],
-        "Issue and revoke tokens for users and hosts",
+        &["generate", "tokens", "audit"],
+        "Issue and revoke tokens, and see who did what",
     ),
     (
         &["global", "zone", "dp"],

@@ -2,6 +2,7 @@
 //! (decision 025).
 
 mod counts;
+mod failures;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 use torii_resource::{ResourceKey, gateway_api};
 
 pub use counts::{DURATION_BOUNDS_US, OUTCOMES, add_counts, count_request, outcome_label};
+pub use failures::{FailureList, FailurePolicy, FailureQuery, RequestFailure};
 
 /// The time between two reports of a zone, and between two points of a history.
 pub const STEP: Duration = Duration::from_secs(5);

@@ -22,6 +22,7 @@ use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
 use crate::tokens::key_usage::SigningKeyUsers;
 use crate::tokens::keys::TokenKeys;
+use crate::traffic::FailureSource;
 use crate::traffic::ZoneTrafficReports;
 
 /// Server process details returned by `GET /`.
@@ -137,6 +138,8 @@ pub struct Api {
     pub admission_hooks: Arc<dyn AdmissionHooks>,
     /// Finds who uses a signing key before it is removed. `None` if no client connects to this server.
     pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
+    /// Finds recent failed requests. `None` if this server knows no zone.
+    pub(crate) failures: Option<Arc<dyn FailureSource>>,
     /// The providers for single sign-on.
     pub(crate) oidc_providers: OidcProviders,
     /// Details returned by `GET /`.
@@ -171,6 +174,7 @@ impl Api {
             keys,
             admission_hooks: Arc::new(NoopAdmissionHooks),
             key_users: None,
+            failures: None,
             oidc_providers: OidcProviders::default(),
             server_info: Arc::new(server_info),
             scheme: "https",
@@ -219,6 +223,13 @@ impl Api {
     #[must_use]
     pub fn with_key_users(mut self, key_users: Arc<dyn SigningKeyUsers>) -> Self {
         self.key_users = Some(key_users);
+        self
+    }
+
+    /// Makes the server list failed requests.
+    #[must_use]
+    pub fn with_failures(mut self, failures: Arc<dyn FailureSource>) -> Self {
+        self.failures = Some(failures);
         self
     }
 

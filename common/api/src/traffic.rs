@@ -1,5 +1,6 @@
 //! `GET /torii/traffic` and its watch stream, and the latest traffic report of each zone.
 
+pub(crate) mod failures;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ use crate::api::Api;
 use crate::authn::request::AuthenticatedRequest;
 use crate::server::json;
 use crate::server::problem::Problem;
+
+pub use failures::FailureSource;
 
 /// Minimum time between two lines of a watch. Each zone reports at its own time.
 const MIN_WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -114,7 +117,7 @@ pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Prob
     ),
 )]
 pub(crate) async fn follow(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    let query = parse_query(&request)?;
+    let query: TrafficQuery = parse_query(&request)?;
     let state = (request.api.clone(), request.identity.clone(), query, None);
     let lines = stream::unfold(state, |(api, caller, query, changes)| async move {
         let mut changes: watch::Receiver<_> = match changes {
@@ -139,7 +142,9 @@ async fn next_change(
     changes
 }
 
-fn parse_query(request: &AuthenticatedRequest) -> Result<TrafficQuery, Problem> {
+fn parse_query<T: serde::de::DeserializeOwned>(
+    request: &AuthenticatedRequest,
+) -> Result<T, Problem> {
     let query = Query::try_from_uri(&request.uri);
     let Query(query) = query.map_err(|error| Problem::bad_request(error.body_text()))?;
     Ok(query)

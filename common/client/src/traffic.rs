@@ -1,6 +1,6 @@
 //! REST calls for traffic counters.
 
-use torii_api_types::traffic::{TrafficQuery, TrafficReport};
+use torii_api_types::traffic::{FailureList, FailureQuery, TrafficQuery, TrafficReport};
 
 use super::json_lines::JsonLines;
 use super::{ClientError, HttpRequest, RestClient};
@@ -12,6 +12,15 @@ impl RestClient {
     /// Fails if the request fails.
     pub async fn traffic(&self, query: &TrafficQuery) -> Result<TrafficReport, ClientError> {
         let request = HttpRequest::get(with_query("/torii/traffic", query));
+        self.call(request).await
+    }
+
+    /// Returns recent failed requests.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn failures(&self, query: &FailureQuery) -> Result<FailureList, ClientError> {
+        let request = HttpRequest::get(with_query("/torii/traffic/failures", query));
         self.call(request).await
     }
 

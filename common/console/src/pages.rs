@@ -5,6 +5,7 @@ mod editor;
 mod envoy_admin;
 mod examples;
 mod explain;
+mod failures;
 mod gateway;
 mod history;
 mod overview;
@@ -29,6 +30,7 @@ pub(crate) fn routes() -> Router<Port> {
         .route("/gui/", get(overview::page))
         .route("/gui/gateways", get(gateway::list))
         .route("/gui/gateway", get(gateway::page))
+        .route("/gui/failures", get(failures::list))
         .route("/gui/zones", get(zone::list))
         .route("/gui/zone", get(zone::page))
         .route("/gui/proxy", get(proxy::page))

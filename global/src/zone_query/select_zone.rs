@@ -61,7 +61,10 @@ impl ProxyQuerySource for ZoneQueryRouter {
             Subject::Config(target) => (target.mesh.clone(), target.name.clone()),
             Subject::Routes(target) => (target.mesh.clone(), target.name.clone()),
             Subject::Admin(target) => (target.mesh.clone(), target.name.clone()),
-            Subject::KeyUsers(_) | Subject::Connection(_) | Subject::Plan(_) => {
+            Subject::Failures(_)
+            | Subject::KeyUsers(_)
+            | Subject::Connection(_)
+            | Subject::Plan(_) => {
                 return Err(Problem::internal(ERROR_TITLE));
             }
         };
@@ -142,7 +145,9 @@ fn with_zone_local_name(subject: Subject, name: &str) -> Subject {
             name.clone_into(&mut target.name);
             Subject::Admin(target)
         }
-        Subject::KeyUsers(_) | Subject::Connection(_) | Subject::Plan(_) => subject,
+        Subject::Failures(_) | Subject::KeyUsers(_) | Subject::Connection(_) | Subject::Plan(_) => {
+            subject
+        }
     }
 }
 

@@ -31,6 +31,7 @@ pub(crate) struct ProxyQueryHandler {
     pub(crate) endpoint_health: EndpointHealthTracker,
     pub(crate) admin_streams: AdminStreams,
     pub(crate) planner: ZonePlanner,
+    pub(crate) traffic: crate::traffic::TrafficCounters,
     pub(crate) access: Arc<ZoneAccess>,
 }
 
@@ -69,6 +70,11 @@ impl ProxyQuerySource for ProxyQueryHandler {
                 live.await?.ok_or_else(|| self.no_admin_stream(&proxy))
             }
             Subject::Plan(query) => Ok(Json(self.planner.answer(query).await?).into_response()),
+            Subject::Failures(body) => {
+                let query = serde_json::from_slice(&body)
+                    .map_err(|error| Problem::bad_request(format!("invalid query: {error}")))?;
+                Ok(Json(self.failed_requests(&query).await).into_response())
+            }
             Subject::Routes(target) => self.route_list(target).await,
             Subject::KeyUsers(key) => {
                 let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);

@@ -205,7 +205,7 @@ impl SampleTable {
 }
 
 /// Rejects what Envoy does not write, because a sample reaches terminals and test files.
-fn is_valid(RequestSample { method, host, path }: &RequestSample) -> bool {
+pub(super) fn is_valid(RequestSample { method, host, path }: &RequestSample) -> bool {
     let is_word = |text: &&String| !text.contains(|c: char| c.is_control() || c.is_whitespace());
     method.len() + host.len() + path.len() <= MAX_SAMPLE_BYTES
         && [method, host, path].iter().all(is_word)

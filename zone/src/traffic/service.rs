@@ -90,11 +90,17 @@ impl ProxyTrafficService {
             }
             let features = self.admission.snapshots.features(&id);
             // An Envoy can still write samples from a saved configuration after they were turned off.
-            if report.age_ms <= MAX_SAMPLE_AGE_MS
-                && features.is_some_and(|features| {
-                    features.telemetry.traffic_format == TrafficFormat::Samples
-                })
-            {
+            let has_samples = features.is_some_and(|features| {
+                features.telemetry.traffic_format == TrafficFormat::Samples
+            });
+            let is_fresh = report.age_ms <= MAX_SAMPLE_AGE_MS;
+            if is_fresh {
+                let now = torii_runtime::clock::now();
+                self.counters
+                    .failed()
+                    .record(gateway, &id, &mut report.series, has_samples, now);
+            }
+            if is_fresh && has_samples {
                 let now = self.counters.uptime().as_secs();
                 let rng = &mut rand::rng();
                 self.counters

@@ -102,6 +102,9 @@ fn system_routes() -> Routes {
         .route(Action::ReadStatus, || routes!(hostnames::read))
         .route(Action::ReadScopedStatus, || routes!(traffic::read))
         .route(Action::ReadScopedStatus, || routes!(traffic::follow))
+        .route(Action::ReadScopedStatus, || {
+            routes!(traffic::failures::list)
+        })
         .route(Action::ReadAudit, || routes!(audit::read))
         .route(Action::ManageStore, || routes!(maintenance::snapshot))
         .route(Action::ManageStore, || routes!(maintenance::list_keys))

@@ -55,7 +55,10 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         }
     };
     Ok(ConsolePage {
-        actions: widgets::search(&request, "Search gateways", &[]),
+        actions: html! {
+            (widgets::search(&request, "Search gateways", &[]))
+            a.button href="/gui/failures" { "Failed requests" }
+        },
         ..ConsolePage::new("Gateways", "torii top", body)
     })
 }
@@ -180,6 +183,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         )),
         actions: html! {
             (zone_selector(&request, &status, &gateway))
+            a.button href=(links::with_query("/gui/failures", &[("gateway", &name)])) { "Failed requests" }
             @if let Some(definition) = definition { a.button href=(links::listed(definition)) { (definition.kind) " YAML" } }
         },
         ..ConsolePage::new(&name, command, body)

@@ -2,6 +2,7 @@
 
 use torii_ir::HttpSettings;
 use torii_ir::edge::{ClientSettings, EscapedSlashes, RequestRules, Underscores, authority, header_alias};
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{PathWithEscapedSlashesAction, UpgradeConfig};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, LocalReplyConfig, ResponseMapper};
@@ -45,12 +46,25 @@ pub(super) fn apply(
         });
     }
     // A MeshGateway without a policy answers as Kuma's does.
-    if gateway.is_transparent || settings.source.is_some() {
-        manager.local_reply_config = Some(LocalReplyConfig {
-            mappers: refusals(&rules),
-            ..LocalReplyConfig::default()
-        });
+    if !gateway.is_transparent && settings.source.is_none() {
+        return;
     }
+    let mut mappers = refusals(&rules);
+    // Only the first mapper that matches applies.
+    mappers.push(ResponseMapper {
+        filter: Some(access_log::cel_filter("response.code >= 400".to_owned())),
+        ..ResponseMapper::default()
+    });
+    for mapper in &mut mappers {
+        let action = HeaderAppendAction::OverwriteIfExistsOrAdd;
+        mapper
+            .headers_to_add
+            .push(header::option("x-request-id", "%STREAM_ID%", action));
+    }
+    manager.local_reply_config = Some(LocalReplyConfig {
+        mappers,
+        ..LocalReplyConfig::default()
+    });
 }
 
 /// Gives each refusal a body that names its rule.

@@ -41,6 +41,7 @@ impl Fixture {
         let state = ZoneRouteState {
             audit_log: torii_audit::AuditLog::default(),
             queries: ProxyQueryHandler {
+                traffic: crate::traffic::TrafficCounters::new("east", 10),
                 zone: "east".into(),
                 status_table: admission.status_table.clone(),
                 engine: admission.engine.clone(),

@@ -521,6 +521,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::GET,
+        "/torii/traffic/failures",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
         "/torii/status",
         Action::ReadScopedStatus,
     ),
