@@ -11,7 +11,7 @@ const STDOUT: &str = "/dev/stdout";
 
 /// The fields of a JSON line, with Envoy's operators.
 /// `torii migrate verify` reads `method`, `authority` and `path`.
-pub const ACCESS_LOG_FIELDS: [(&str, &str); 14] = [
+pub const ACCESS_LOG_FIELDS: [(&str, &str); 16] = [
     ("time", "%START_TIME%"),
     ("client", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
     ("method", "%REQ(:METHOD)%"),
@@ -23,7 +23,9 @@ pub const ACCESS_LOG_FIELDS: [(&str, &str); 14] = [
     ("bytes_received", "%BYTES_RECEIVED%"),
     ("bytes_sent", "%BYTES_SENT%"),
     ("duration_ms", "%DURATION%"),
-    ("backend", "%UPSTREAM_HOST%"),
+    ("route", "%ROUTE_NAME%"),
+    ("cause", "%RESPONSE_CODE_DETAILS%"),
+    ("backend", "%UPSTREAM_REMOTE_ADDRESS%"),
     ("request_id", "%REQ(X-REQUEST-ID)%"),
     ("user_agent", "%REQ(USER-AGENT)%"),
 ];
