@@ -48,6 +48,8 @@ make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ for development, un
 make bench-NAME  run one benchmark. OLD=commit or TORII_BENCH_AGAINST=binary names a version to compare with:
   dataplane      the CPU time per request and the memory of a gateway (needs OLD; TORII_BENCH_ONLY=key)
   console        the CPU cost of the traffic counters, and the load time, updates and size of the console
+    backends       failed requests while backends and settings change, against Caddy, nginx and HAProxy (needs root and Go;
+                 BIN_DIR=directory; ARGS=--help)
   xds            10,000 xDS streams on one zone (TORII_BENCH_STREAMS=n)
   store          the store against etcd $(ETCD_VERSION) (needs Go; TORII_BENCH_ONLY=race)
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
@@ -200,6 +202,8 @@ bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) $(if $(CASE),,mkdir -p tar
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/rollout/bench_catalog.py target/bench/rollout.json '$(CASE)'
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/first_run.py target/bench/first-run.json
+bench-backends = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/backends.py target/bench/backends.json $(ARGS)
 bench-domains: OLD ?= 757e7d24
 bench-domains = $(against) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/run $(or $(BIN_DIR),$(OUT)/release) chaos/bench/domains.py target/bench/domains.json $(ARGS)
