@@ -153,6 +153,11 @@ impl Drain {
         }
     }
 
+    /// Shortens the drain, so that it ends at the latest this long after its start.
+    pub(crate) fn end_by(&mut self, elapsed: Duration) {
+        self.timeout = self.timeout.min(elapsed);
+    }
+
     /// Returns the next action, given the time since the drain started.
     pub(crate) fn step(&mut self, elapsed: Duration, load: DownstreamLoad) -> DrainStep {
         if load.active > 0 || self.last_total != Some(load.total) {

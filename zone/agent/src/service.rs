@@ -25,6 +25,9 @@ use crate::{AgentFlags, DataplaneError};
 /// Time for a successor to get ready.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Number of earlier workers that may wait for long requests. Each has an Envoy, with its memory.
+const MAX_EARLIER_WORKERS: usize = 3;
+
 /// A worker's exit code.
 type Exit = Result<u8, DataplaneError>;
 
@@ -155,6 +158,7 @@ impl Service {
             "failed to reload the proxy; the running one is unchanged"
         );
         self.send(self.last_generation, Command::HandOver);
+        self.send(self.last_generation, Command::Drain);
         self.send(self.current, Command::Resume);
         reload
             .request
@@ -168,6 +172,7 @@ impl Service {
             Event::Ready if is_successor => {
                 self.send(self.current, Command::HandOver);
                 self.current = generation;
+                self.drain_earlier(MAX_EARLIER_WORKERS);
                 tracing::info!("reloaded; the previous Envoy finishes its requests");
                 if let Some(reload) = self.reload.take() {
                     reload.request.reply(Ok(()));
@@ -179,7 +184,16 @@ impl Service {
                 notify(NotifyState::Ready);
             }
             Event::Status(text) if is_current => notify(NotifyState::Status(&text)),
-            Event::Ready | Event::Failed(_) | Event::Status(_) => {}
+            // An earlier Envoy gets no updates, and would serve the next request of each idle connection.
+            Event::Changed if is_current => self.drain_earlier(0),
+            Event::Ready | Event::Failed(_) | Event::Status(_) | Event::Changed => {}
+        }
+    }
+
+    /// Ends the workers before the current one within the drain time, except for the `kept` newest.
+    fn drain_earlier(&self, kept: usize) {
+        for (generation, _) in self.workers.range(..self.current).rev().skip(kept) {
+            self.send(*generation, Command::Drain);
         }
     }
 
@@ -220,6 +234,7 @@ impl Service {
         }
         self.fail_reload("the proxy is stopping");
         self.send(self.current, Command::Drain);
+        self.drain_earlier(0);
     }
 
     fn send(&self, generation: u32, command: Command) {

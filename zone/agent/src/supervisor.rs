@@ -7,6 +7,7 @@ use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 use torii_runtime::process::Child;
 
@@ -17,6 +18,8 @@ use super::{DataplaneError, LocalServices, XdsProxy};
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the open requests of an Envoy that has handed over, while its configuration is the current one.
+const HAND_OVER_TIME: Duration = Duration::from_hours(1);
 
 /// The components and timeouts involved in a graceful shutdown.
 #[derive(Debug)]
@@ -64,9 +67,14 @@ pub(crate) async fn supervise(
     if hands_over {
         on_hand_over();
     }
+    let must_end = CancellationToken::new();
     let mut killed = std::pin::pin!(async {
-        if stop_command != worker::Command::Kill {
-            while shutdown.next_stop(commands).await != worker::Command::Kill {}
+        let mut command = stop_command;
+        while command != worker::Command::Kill {
+            if command == worker::Command::Drain {
+                must_end.cancel();
+            }
+            command = shutdown.next_stop(commands).await;
         }
     });
     let status = tokio::select! {
@@ -76,7 +84,7 @@ pub(crate) async fn supervise(
             envoy.wait().await.map_err(DataplaneError::Run)
         }
         status = envoy.wait() => status.map_err(DataplaneError::Run),
-        () = shutdown.drain(hands_over) => stop(&mut envoy, shutdown.stop_timeout, killed).await,
+        () = shutdown.drain(hands_over, &must_end) => stop(&mut envoy, shutdown.stop_timeout, killed).await,
     };
     Ok((exit_code(status?), hands_over))
 }
@@ -106,8 +114,8 @@ impl ShutdownPlan {
     }
 
     /// Returns when no requests are in flight or the drain times out. With `hands_over`, another
-    /// Envoy accepts the new connections.
-    async fn drain(&self, hands_over: bool) {
+    /// Envoy accepts the new connections, and the drain time begins only with `must_end`.
+    async fn drain(&self, hands_over: bool, must_end: &CancellationToken) {
         if hands_over {
             self.xds_proxy.hand_over();
         } else {
@@ -124,11 +132,14 @@ impl ShutdownPlan {
         let started = Instant::now();
         let mut drain = if hands_over {
             self.close_listeners().await;
-            Drain::with_closed_listeners(self.drain_time)
+            Drain::with_closed_listeners(HAND_OVER_TIME.max(self.drain_time))
         } else {
             Drain::new(self.drain_time, self.min_drain_time)
         };
         loop {
+            if must_end.is_cancelled() {
+                drain.end_by(started.elapsed().saturating_add(self.drain_time));
+            }
             let step = match self.admin.downstream_load().await {
                 Ok(load) => drain.step(started.elapsed(), load),
                 Err(error) => {

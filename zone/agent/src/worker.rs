@@ -37,7 +37,7 @@ pub(crate) enum Command {
     ReopenLogs,
     /// Leave the ports and the proxy's name to another worker, finish the open requests and exit.
     HandOver,
-    /// Deregister, drain and exit.
+    /// Deregister, drain and exit. After `HandOver`, exit within the drain time.
     Drain,
     /// Exit at once.
     Kill,
@@ -52,6 +52,8 @@ pub(crate) enum Event {
     Failed(String),
     /// A line for `systemctl status`. Sent only after `Ready`.
     Status(String),
+    /// The configuration is no longer that of the predecessor. Sent once, and only after `Ready`.
+    Changed,
 }
 
 /// A worker's end of its connection to the service.

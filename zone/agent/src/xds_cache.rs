@@ -55,6 +55,7 @@ pub(crate) struct XdsCache {
     changed: Notify,
     /// When the configuration was saved, while Envoy serves it without the zone.
     serving_saved: watch::Sender<Option<Timestamp>>,
+    has_changed: CancellationToken,
     has_agent_cluster: CancellationToken,
     closes_connections_at: watch::Sender<Option<Timestamp>>,
     /// The bootstrap and the settings of this process.
@@ -146,6 +147,13 @@ impl XdsCache {
     /// Records a response of the zone.
     pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
         self.observe(response);
+        if !self.has_changed.is_cancelled() && self.lock().differs_from_saved(response) {
+            tracing::debug!(
+                r#type = response.type_url,
+                "the configuration differs from the saved one"
+            );
+            self.has_changed.cancel();
+        }
         self.lock().record_response(response);
         self.contact()
             .version
@@ -193,6 +201,11 @@ impl XdsCache {
     /// agent. That precedes the routes with those policies.
     pub(crate) fn has_agent_cluster(&self) -> CancellationToken {
         self.has_agent_cluster.clone()
+    }
+
+    /// Returns when the zone has sent anything that the earlier Envoy did not have.
+    pub(crate) async fn has_changed(&self) {
+        self.has_changed.cancelled().await;
     }
 
     /// Returns the time from which Envoy must close its connections, while its zone is drained.

@@ -10,8 +10,8 @@ Example:
 
 The running `torii dp run` starts the installed binaries of Torii and Envoy with its own flags and environment. They read
 the Dataplane, token and CA files again, and listen on the same ports. When they are ready, the old Envoy stops accepting
-connections and finishes its requests within --drain-time. If they do not get ready, the old one keeps serving, and this
-command exits with 1.
+connections. Its open requests get an hour, or --drain-time from the next change of the configuration. If the new ones
+do not get ready, the old one keeps serving, and this command exits with 1.
 
 `systemctl reload torii-dp@NAME` runs this command. SIGHUP also reloads, but reports the result only in the log.";
 

@@ -17,10 +17,14 @@ use crate::recorded::{load_recording, text};
 
 /// Path prefixes where Torii's bootstrap intentionally differs from the recorded one, each with the
 /// reason.
-const INTENTIONAL_DIFFERENCES: [(&str, &str); 11] = [
+const INTENTIONAL_DIFFERENCES: [(&str, &str); 12] = [
     (
         "layeredRuntime.layers.0.staticLayer.envoy.reloadable_features.getaddrinfo_no_ai_flags",
         "a backend may listen only on ::1",
+    ),
+    (
+        "layeredRuntime.layers.0.staticLayer.envoy.reloadable_features.non_graceful_drain_notifies_connections",
+        "WebSockets outlive a reload",
     ),
     (
         "dynamicResources.adsConfig.grpcServices.0.envoyGrpc.retryPolicy",

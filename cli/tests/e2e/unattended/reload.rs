@@ -8,7 +8,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::net::UnixDatagram;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream, UnixDatagram};
 use torii_local::{LocalDeployment, route_with_header, wait_until};
 use torii_testing::Client;
 
@@ -137,6 +138,57 @@ async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
     // The last worker deregisters the gateway, as the first one would.
     gateway.stop().await;
     wait_for_output(&deployment, &["status"], "no proxy of Gateway").await;
+    deployment.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn open_request_outlives_reload_until_configuration_changes() {
+    let deployment = start().await;
+    let gateway = deployment.gateway("east").unwrap();
+    gateway.set_flag("--drain-time", "0s");
+    gateway.restart().await.unwrap();
+    let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = backend.local_addr().unwrap().port();
+    let apply = async |value| {
+        let host = format!("group: torii.io, kind: Host, name: 127.0.0.1, port: {port}");
+        let route =
+            route_with_header("x-change", value).replace("name: demo-app, port: 5000", &host);
+        deployment.apply_and_wait(&route).await.unwrap();
+    };
+    apply("one").await;
+    let address = SocketAddr::from((deployment.layout().zone_address(0), 8080));
+    let mut open = Vec::new();
+    for _ in 0..2 {
+        let mut client = TcpStream::connect(address).await.unwrap();
+        let request = b"POST / HTTP/1.1\r\nhost: foo.example.com\r\ncontent-length: 0\r\n\r\n";
+        client.write_all(request).await.unwrap();
+        open.push((client, backend.accept().await.unwrap().0));
+    }
+
+    let pid = gateway.id().await.unwrap().to_string();
+    for _ in 0..2 {
+        let reload = ["dp", "reload", "--pid", &pid];
+        // The agent refuses until it has noticed that Envoy is ready.
+        wait_until("the gateway reloads", DEADLINE, || async {
+            deployment
+                .torii(&reload, "")
+                .await
+                .map_err(|error| error.to_string())
+        })
+        .await
+        .unwrap();
+    }
+    let mut response = String::new();
+    let (client, server) = &mut open[0];
+    let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+    server.write_all(answer).await.unwrap();
+    client.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+
+    apply("two").await;
+    let interrupted = "interrupting in-flight requests";
+    wait_for_log(&deployment, "gateway-east", interrupted, 0).await;
     deployment.stop().await;
 }
 

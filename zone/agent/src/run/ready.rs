@@ -45,9 +45,17 @@ pub(super) async fn wait_for_successor(
     }
 }
 
-/// Reports that the worker is ready, and then where its configuration comes from.
+/// Reports that the worker is ready, and then where its configuration comes from and when it changes.
 pub(super) async fn report_status(cache: &XdsCache, events: &Events) {
     events.send(Event::Ready).await;
+    let report_change = async {
+        cache.has_changed().await;
+        events.send(Event::Changed).await;
+    };
+    tokio::join!(report_source(cache, events), report_change);
+}
+
+async fn report_source(cache: &XdsCache, events: &Events) {
     let mut serving_saved = cache.serving_saved();
     loop {
         let status = match *serving_saved.borrow_and_update() {

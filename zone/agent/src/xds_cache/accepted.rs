@@ -208,6 +208,21 @@ impl AcceptedConfig {
         self.holds_candidate |= self.is_canary;
     }
 
+    /// Returns whether a response of the zone has anything that the earlier Envoy did not have. Secrets do
+    /// not count, because a new Envoy gets a new identity, and open connections keep theirs anyway.
+    pub(super) fn differs_from_saved(&self, response: &DeltaDiscoveryResponse) -> bool {
+        if response.type_url == TypeUrl::Secret.as_str() {
+            return false;
+        }
+        let saved = self.types.get(&response.type_url).map(|state| &state.saved);
+        // Versions differ where a resource names a socket of the agent.
+        let is_saved = |resource: &Resource| {
+            let earlier = saved.and_then(|saved| saved.get(&resource.name));
+            earlier.is_some_and(|earlier| earlier.resource.resource == resource.resource)
+        };
+        !response.removed_resources.is_empty() || !response.resources.iter().all(is_saved)
+    }
+
     pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
         if self.source == Source::Zone {
             self.drop_outdated(response);

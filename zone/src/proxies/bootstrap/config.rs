@@ -222,6 +222,8 @@ fn runtime_layers(proxy_type: BootstrapProxyType) -> Value {
             "re2.max_program_size.warn_level": 1000,
             // Otherwise `localhost` can lack `::1` (findings/envoy-getaddrinfo-omits-ipv6-loopback.sh).
             "envoy.reloadable_features.getaddrinfo_no_ai_flags": true,
+            // Otherwise WebSockets end with the drain time, also after a reload (findings/envoy-drain-closes-websockets-early.sh).
+            "envoy.reloadable_features.non_graceful_drain_notifies_connections": false,
         },
     })];
     if proxy_type == BootstrapProxyType::Gateway {
