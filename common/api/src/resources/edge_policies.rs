@@ -300,7 +300,7 @@ pub(crate) fn warnings(
     let mut warnings = Vec::new();
     for intent in intents {
         let (key, spec) = intent.key_and_spec();
-        let settings = |spec: &[u8]| ClientTrafficPolicy::decode(spec).ok();
+        let settings = |spec: &[u8]| ClientTrafficPolicy::decode(spec).ok()?.of_listeners();
         if key.kind.as_str() == ClientTrafficPolicy::DESCRIPTOR.name
             && spec.and_then(settings) != view.get(key).and_then(|stored| settings(&stored.spec))
         {

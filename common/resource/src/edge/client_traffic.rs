@@ -225,6 +225,28 @@ impl ClientTrafficPolicy {
         })
     }
 
+    /// Returns the policy without the fields that change only routes, or `None` if it has no others. A
+    /// change of the rest drains connections.
+    pub fn of_listeners(self) -> Option<Self> {
+        let timeouts = self.timeouts.map(|timeouts| GatewayTimeouts {
+            request: None,
+            stream_idle: None,
+            ..timeouts
+        });
+        let rest = Self {
+            intended_bypasses: Vec::new(),
+            ambiguous_paths: None,
+            retry: None,
+            timeouts: timeouts.filter(|timeouts| *timeouts != GatewayTimeouts::default()),
+            ..self
+        };
+        let only_targets = Self {
+            target_refs: rest.target_refs.clone(),
+            ..Self::default()
+        };
+        (rest != only_targets).then_some(rest)
+    }
+
     pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         check_bypasses(&self.intended_bypasses, &self.target_refs, false, checker);
         checker.reject_if(
@@ -378,7 +400,19 @@ fn upgrade_error(protocol: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::upgrade_error;
+    use super::{ClientTrafficPolicy, upgrade_error};
+
+    #[test]
+    fn only_settings_of_listeners_drain_connections() {
+        for (spec, drains) in [
+            (r#"{"retry": {}, "timeouts": {"request": "1s"}}"#, false),
+            (r#"{"timeouts": {"requestHeaders": "1s"}}"#, true),
+            (r#"{"retry": {}, "accessLog": {}}"#, true),
+        ] {
+            let policy: ClientTrafficPolicy = serde_json::from_str(spec).unwrap();
+            assert_eq!(policy.of_listeners().is_some(), drains, "{spec}");
+        }
+    }
 
     #[test]
     fn upgrade_names_one_protocol_that_carries_no_requests() {
