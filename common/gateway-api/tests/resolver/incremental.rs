@@ -129,6 +129,7 @@ fn edge_versions() -> Vec<Resource> {
                 "pages: [{statuses: [500], body: {configMapRef: {name: pages}}}]",
             ),
             ("ErrorPagePolicy x/pages", "pages: []"),
+            ("BackendTrafficPolicy x/backends", "healthCheck: {}"),
         ] {
             all.push(object(id, &format!("targetRefs: [{{{target}}}]\n{spec}")));
         }
@@ -139,6 +140,22 @@ fn edge_versions() -> Vec<Resource> {
         let spec =
             format!("parentRefs: [{{name: one}}]\nrules: [{{name: named, filters: [{filter}]}}]");
         all.push(object("HTTPRoute x/a 1", &spec));
+    }
+    let host = |name| format!("{{group: torii.io, kind: Host, name: {name}, port: 80}}");
+    let pool = format!(
+        "{{name: named, backendRefs: [{}, {}]}}",
+        host("a"),
+        host("b")
+    );
+    all.push(object(
+        "HTTPRoute x/a 1",
+        &format!("parentRefs: [{{name: one}}]\nrules: [{pool}]"),
+    ));
+    for name in ["a", "b"] {
+        let target = format!("targetRefs: [{{group: torii.io, kind: Host, name: {name}}}]");
+        let spec =
+            format!("{target}\nvalidation: {{hostname: a, wellKnownCACertificates: System}}");
+        all.push(object("BackendTLSPolicy x/hosts", &spec));
     }
     let https = "{name: l443, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}";
     let (certificate, state) = order("a.example.com", "tls", "thumbprint: a");

@@ -70,6 +70,8 @@ fn every_source_is_field_of_input_resource() {
             &translate_to_json(&golden_view(&golden_index(&input, &resources))),
             &mut sources,
         );
+        // A Host is part of a route, and its source is a placeholder.
+        sources.retain(|(key, _)| !key.starts_with("Host "));
         for (key, field) in sources {
             // A later document replaces an earlier one with the same key.
             let resource = resources

@@ -1,0 +1,128 @@
+"""Pools of Hosts, TLS and health checks, and what status and `torii failures` say when a backend fails."""
+
+import datetime
+import json
+import socket
+
+import pytest
+
+from chaos.harness.clients import HOST
+from chaos.harness.wait import wait_until
+from chaos.local.resources import GATEWAY_API, Site, ca_bundle, kubernetes, policy, secret
+from chaos.local.services import Certificate, Server
+
+pytestmark = pytest.mark.one_zone
+CLOSED_PORT = 9
+
+
+@pytest.fixture
+def site(deployment):
+    return Site(deployment, "HTTPRoute")
+
+
+@pytest.fixture
+def start_server():
+    servers = []
+
+    def start(certificate=None):
+        servers.append(Server(0, certificate))
+        return servers[-1]
+
+    yield start
+    for server in servers:
+        server.fault = None
+        server.stop()
+
+
+def host(port, name="127.0.0.1"):
+    return {"group": "torii.io", "kind": "Host", "name": name, **({"port": port} if port else {})}
+
+
+def route(**backends):
+    """Returns a route with a rule for each path."""
+    rules = [{"matches": [{"path": {"value": f"/{path}"}}], "backendRefs": hosts} for path, hosts in backends.items()]
+    return kubernetes(GATEWAY_API, "HTTPRoute", "app", spec={"parentRefs": [{"name": "edge"}], "rules": rules})
+
+
+def tls_policy(*ports):
+    targets = [{**host(None), "sectionName": str(port)} for port in ports]
+    validation = {"hostname": HOST, "caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "backends"}]}
+    return kubernetes(GATEWAY_API, "BackendTLSPolicy", "app", spec={"targetRefs": targets, "validation": validation})
+
+
+def look_up(site, response):
+    def find():
+        result = site.deployment.run("failures", response.headers["x-request-id"], "-o", "json")
+        return json.loads(result.stdout)["requests"]
+
+    [failure] = wait_until(find)
+    return failure
+
+
+def request_problems(site):
+    problems = json.loads(site.deployment.run("status", "-o", "json").stdout).get("problems", [])
+    return [problem for problem in problems if problem["code"] == "RequestsFailing"]
+
+
+def test_pool_with_tls_skips_dead_member(site, start_server):
+    first, second = (start_server(site.deployment.wildcard) for _ in range(2))
+    ports = first.server_port, second.server_port, CLOSED_PORT
+    site.serve(route(pool=[host(port) for port in ports]), tls_policy(*ports), ca_bundle("backends", site.deployment.ca))
+    assert {site.get("/pool", method="POST").echo["port"] for _ in range(60)} == set(ports[:2])
+
+
+def test_health_check_avoids_member_that_answers_with_errors(site, start_server):
+    good, bad = start_server(), start_server()
+    check = policy("BackendTrafficPolicy", "check", site.on_route("app"), healthCheck={"path": "/healthy", "interval": "500ms"})
+    site.serve(route(pool=[host(good.server_port), host(bad.server_port)]), check)
+    wait_until(lambda: site.get("/pool").echo["port"] == bad.server_port)
+    bad.fault = "503"
+    wait_until(lambda: {site.status("/pool") for _ in range(30)} == {200})
+    assert {request["headers"]["host"] for request in bad.requests if request["path"] == "/healthy"} == {"localhost"}
+
+
+def test_each_failure_is_listed_with_its_cause(site, start_server):
+    ca, past = site.deployment.ca, (datetime.timedelta(days=-2), datetime.timedelta(days=-1))
+    with_tls = {
+        "CERTIFICATE_NAME": start_server(Certificate.create("other", "other.test", ca=ca)),
+        "CERTIFICATE_EXPIRED": start_server(Certificate.create("expired", HOST, ca=ca, validity=past)),
+        "CERTIFICATE_UNTRUSTED": start_server(Certificate.create("untrusted", HOST)),
+    }
+    backends = {code: [host(server.server_port)] for code, server in with_tls.items()}
+    backends["CONNECTION_REFUSED"] = [host(CLOSED_PORT)]
+    backends["SOCKET_MISSING"] = [host(None, "unix:/run/torii-test-missing.sock")]
+    backends["LOOP"] = backends["UNAUTHENTICATED"] = [host(start_server().server_port)]
+    routes = route(**backends)
+    routes["spec"]["rules"][-1]["name"] = "private"
+    site.serve(
+        routes,
+        *(tls_policy(*(server.server_port for server in with_tls.values())), ca_bundle("backends", ca), secret("keys", jo="key")),
+        policy("AuthenticationPolicy", "keys", {**site.on_route("app"), "sectionName": "private"}, apiKey={"secretRef": {"name": "keys"}}),
+        policy("ClientTrafficPolicy", "once", site.on_gateway(), retry={"attempts": 0}),
+    )
+    for index, code in enumerate(backends):
+        headers = {"cdn-loop": ",".join(["torii"] * 6)} if code == "LOOP" else {}
+        failure = look_up(site, site.get(f"/{code}?token=secret", headers))
+        assert (failure["code"], failure["path"]) == (code, f"/{code}"), failure
+        assert f"/app.shop/rule/{index}/" in failure["route"], failure
+    assert failure["policies"] == [{"kind": "AuthenticationPolicy", "name": "keys.shop"}]
+
+
+def test_status_names_rule_that_hangs_beside_one_that_works(site, start_server):
+    working, hanging = start_server(), start_server()
+    site.serve(route(healthy=[host(working.server_port)], pages=[host(hanging.server_port)]))
+    hanging.fault = "hang"
+
+    def give_up_and_read_status():
+        clients = [socket.create_connection((site.east, 80), 2.5) for _ in range(5)]
+        for client in clients:
+            client.sendall(f"GET /pages HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
+        assert {site.status("/healthy") for _ in range(50)} == {200}
+        with pytest.raises(TimeoutError):
+            clients[-1].recv(1)
+        for client in clients:
+            client.close()
+        return [problem for problem in request_problems(site) if problem["severity"] == "error"]
+
+    [problem] = wait_until(give_up_and_read_status)
+    assert problem["field"] == "spec.rules[1]" and "does not answer" in problem["reason"], problem
