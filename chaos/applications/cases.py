@@ -43,6 +43,8 @@ class Application:
     """`start` starts the server. Each method `check_NAME` is a case, and all cases run at once."""
 
     backend = "localhost:3000"
+    # What `torii run` and Caddy's `reverse_proxy` need besides the address.
+    torii_flags = caddy_options = ""
 
 
 class Git(Application):
@@ -234,6 +236,52 @@ class Grpc(Application):
         metrics = run(f"{ON_HOST} curl --fail http://127.0.0.1:3000/metrics").splitlines()
         streams = 'grpc_server_started_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch"'
         assert_equal([line.split()[-1] for line in metrics if line.startswith(streams)], ["1"])
+
+
+class Radicale(Application):
+    def start(self):
+        start("radicale", "radicale --config= --hosts=127.0.0.1:3000 --auth-type=none --storage-filesystem-folder=calendars")
+
+    def check_move_event(self):
+        lines = ["BEGIN:VCALENDAR", "BEGIN:VEVENT", "UID:lunch", "DTSTART:20270101T120000Z", "SUMMARY:Lunch", "END:VEVENT", "END:VCALENDAR"]
+        write("event.ics", "\r\n".join(lines) + "\r\n")
+        user = f"--user jo:{PASSWORD}"
+        curl("/jo/work/", f"{user} --request MKCALENDAR", status=201)
+        curl("/jo/work/a.ics", f"{user} --upload-file event.ics", status=201)
+        curl("/jo/work/a.ics", f"{user} --request MOVE --header 'Destination: {URL}/jo/work/b.ics'", status=201)
+        assert "Lunch" in curl("/jo/work/b.ics", user), "the event has not moved"
+
+
+class Vault(Application):
+    def start(self):
+        options = f"-dev -dev-no-store-token -dev-root-token-id={PASSWORD} -dev-listen-address=127.0.0.1:3000"
+        start("vault", f"vault server {options}", message="Development mode should NOT")
+
+    def check_list_secrets(self):
+        script = f"""
+import hvac
+secrets = hvac.Client("{URL}", "{PASSWORD}").secrets.kv.v2
+secrets.create_or_update_secret("shop/database", {{"user": "jo"}})
+print(secrets.list_secrets("shop")["data"]["keys"])
+"""
+        assert_equal(run(f"python -c {shlex.quote(script)}"), "['database']\n")
+
+
+class SelfSigned(Application):
+    """Like many appliances, it has a certificate for the name of its machine."""
+
+    backend = "https://localhost:3000"
+    torii_flags = "--to-ca machine.crt --to-server-name machine"
+    caddy_options = "transport http {\ntls_trust_pool file machine.crt\ntls_server_name machine\n}"
+
+    def start(self):
+        run("openssl req -x509 -newkey rsa:2048 -nodes -keyout machine.key -out machine.crt -subj /CN=machine -addext subjectAltName=DNS:machine")
+        server = 'listen 127.0.0.1:3000 ssl; ssl_certificate machine.crt; ssl_certificate_key machine.key; return 200 "hello";'
+        write("nginx.conf", f"daemon off; pid nginx.pid; events {{}} http {{ access_log off; server {{ {server} }} }}")
+        start("nginx", "nginx -p . -c nginx.conf -e stderr")
+
+    def check_page(self):
+        assert_equal(curl("/"), "hello")
 
 
 class Custom(Application):

@@ -16,18 +16,19 @@ from chaos.harness.wait import wait_until
 from chaos.local.deployment import DIR, clear_directory
 
 INHERITED_VARIABLES = {"HOME", "NODE_PATH", "PATH", "PYTHONDONTWRITEBYTECODE", "TORII_BINARY", "TORII_ENVOY"}
-CA_VARIABLES = ("AWS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE")
+CA_VARIABLES = ("AWS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE")
 
 
-def start_torii(backend):
+def start_torii(application):
     binary = shlex.quote(os.environ["TORII_BINARY"])
-    host.start("torii", f"{binary} run --from {host.HOSTNAME} --to {backend}", 443)
+    host.start("torii", f"{binary} run --from {host.HOSTNAME} --to {application.backend} {application.torii_flags}", 443)
     # After a slow start, the log does not say that the site is served.
     wait_until(lambda: "pending" not in host.run(f"{host.ON_HOST} {binary} status --check"), host.TIMEOUT_SECONDS, 1)
     return DIR / ".local/share/torii/run/local-ca/ca.crt"
 
 
-def start_caddy(backend):
+def start_caddy(application):
+    backend = f"{application.backend} {{\n{application.caddy_options}\n}}"
     # `caddy reverse-proxy` would add its CA to the trust store of the real host.
     host.write("Caddyfile", f"{{\n\tlocal_certs\n\tskip_install_trust\n}}\n\n{host.HOSTNAME} {{\n\treverse_proxy {backend}\n}}\n")
     host.start("caddy", "caddy run", 443, "certificate obtained successfully")
@@ -51,7 +52,7 @@ def run_cases(application, start_gateway):
     cases = {name.removeprefix("check_"): getattr(application, name) for name in dir(application) if name.startswith("check_")}
     application.start()
     try:
-        ca = start_gateway(application.backend)
+        ca = start_gateway(application)
     except AssertionError as error:
         return dict.fromkeys(cases, str(error))
     os.environ.update(dict.fromkeys(CA_VARIABLES, str(ca)))
