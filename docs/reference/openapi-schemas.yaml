@@ -893,6 +893,38 @@ components:
           format: int64
           description: The time from the first error to the latest.
           minimum: 0
+    FailureList:
+      type: object
+      description: >-
+        Some of the requests that have failed in the last hour. A zone keeps them only
+        in memory.
+      required:
+      - requests
+      - unknownZones
+      properties:
+        requests:
+          type: array
+          items:
+            $ref: "#/components/schemas/RequestFailure"
+          description: Newest first.
+        unknownZones:
+          type: array
+          items:
+            type: string
+          description: The zones that have not answered. Their requests are missing.
+    FailurePolicy:
+      type: object
+      description: A policy that may have refused a request.
+      required:
+      - kind
+      - name
+      properties:
+        kind:
+          type: string
+          description: Its kind.
+        name:
+          type: string
+          description: Its resource name.
     Forwarded:
       type: object
       description: A request that is forwarded to a backend.
@@ -3678,6 +3710,92 @@ components:
           - $ref: "#/components/schemas/ReportedDrain"
             description: The drain that the zone last reported.
           - type: "null"
+    RequestFailure:
+      type: object
+      description: A request that failed or was refused.
+      required:
+      - time
+      - requestId
+      - zone
+      - mesh
+      - gateway
+      - proxy
+      - listener
+      - method
+      - host
+      - path
+      - status
+      - durationMs
+      - route
+      - endpoint
+      - policies
+      - code
+      - cause
+      - advice
+      properties:
+        time:
+          type: string
+          format: date-time
+          description: When its zone learned of it, about a second after it ended.
+        requestId:
+          type: string
+          description: Its `x-request-id`.
+        zone:
+          type: string
+          description: Name of the zone.
+        mesh:
+          type: string
+          description: Mesh of the gateway's proxies.
+        gateway:
+          type: string
+          description: Resource name of the gateway.
+        proxy:
+          type: string
+          description: Name of the proxy.
+        listener:
+          type: integer
+          format: int32
+          description: Port of the listener.
+          minimum: 0
+        method:
+          type: string
+          description: Its method. This and the next two are empty if the zone has turned samples off.
+        host:
+          type: string
+          description: Its authority.
+        path:
+          type: string
+          description: Its path, without the query.
+        status:
+          type: integer
+          format: int32
+          description: The status of the response. 0 if the client got none.
+          minimum: 0
+        durationMs:
+          type: integer
+          format: int64
+          description: The time until it ended.
+          minimum: 0
+        route:
+          type: string
+          description: "`KIND/MESH/NAME/rule/N/match/N`, as `torii explain` shows it. Empty or a single word if it had no route."
+        endpoint:
+          type: string
+          description: The address of its last endpoint. Empty if it had none.
+        policies:
+          type: array
+          items:
+            $ref: "#/components/schemas/FailurePolicy"
+          description: The policies of the route that refuse requests for this cause, as of now.
+        code:
+          type: string
+          description: The cause as a constant, such as `CERTIFICATE_NAME`.
+        cause:
+          type: string
+          description: The cause in words.
+        advice:
+          type: string
+          description: What to do about it.
     RequestLimits:
       type: object
       description: |-
@@ -6844,8 +6962,8 @@ components:
                     - string
                     - "null"
                     description: >-
-                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                      hostnames.
+                      A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                      hostnames. Defaults to all hostnames.
                   port:
                     type:
                     - integer
@@ -7894,8 +8012,8 @@ components:
                     - string
                     - "null"
                     description: >-
-                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                      hostnames.
+                      A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                      hostnames. Defaults to all hostnames.
                   port:
                     type:
                     - integer
@@ -8356,24 +8474,24 @@ components:
                     type:
                     - string
                     - "null"
-                    description: The empty string, for the core group. Required.
+                    description: The empty string for a Service, or `torii.io` for a Host. Required.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: "`Service`. Required."
+                    description: "`Service` or `Host`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the Service. Required.
+                    description: Name of the Service or Host. Required.
                   sectionName:
                     type:
                     - string
                     - "null"
-                    description: Name of the port. By default all ports.
-                description: A Service, or one of its ports.
-              description: Services in the same namespace. Required.
+                    description: Name of a Service's port, or the number of a Host's. By default all ports.
+                description: A Service or Host, or one of its ports.
+              description: Services in the same namespace, or the Hosts of its routes. Required.
             validation:
               type:
               - object
@@ -8454,7 +8572,7 @@ components:
               additionalProperties:
                 type: string
               description: Settings for other implementations. Torii defines none.
-          description: Makes Gateways connect to a Service with TLS.
+          description: Makes Gateways connect to a Service or Host with TLS.
       additionalProperties: false
       required:
       - type
@@ -8475,6 +8593,243 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/BackendTLSPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    BackendTrafficPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - BackendTrafficPolicy
+          description: The kind of the resource.
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+          description: The name of the resource.
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+          description: Labels by which commands and other resources select this one.
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource was created.
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource last changed.
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target. Required.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                Whole Gateways, or routes or rules for their Services and Hosts. May be empty
+                if rules name the policy in an `ExtensionRef` filter.
+            timeouts:
+              type:
+              - object
+              - "null"
+              properties:
+                connect:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time to open a connection, with its TLS handshake. From 10ms to 5m. Defaults to
+                    2s.
+                connectionIdle:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time for which a connection is kept without a request, or on a TCPRoute or
+                    TLSRoute without data. From 10ms to 24h. Defaults to 1s for HTTP/1.1, and otherwise
+                    to 1h.
+              description: The timeouts of connections to backends.
+            healthCheck:
+              type:
+              - object
+              - "null"
+              properties:
+                path:
+                  type:
+                  - string
+                  - "null"
+                  description: Requests this path with `GET`.
+                statuses:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: integer
+                    minimum: 0
+                  description: The statuses with which `path` passes. Defaults to 200 and 204.
+                grpcService:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    Asks gRPC's health service about this service, or about the server if it is
+                    empty. Needs HTTP/2.
+                hostname:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    The `Host` of the check. Defaults to the backend's TLS or DNS name, or else to
+                    `localhost`.
+                interval:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Time between checks, from 500ms to 1h. Defaults to 2s.
+                timeout:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    From 10ms to 5s. Defaults to 1500ms. A change to a backend waits for its first
+                    check.
+                unhealthyThreshold:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    Checks without a response that make an endpoint unhealthy, from 1 to 100.
+                    Defaults to 2. One response with another status is enough.
+                healthyThreshold:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Passed checks that make it healthy again, from 1 (the default) to 100.
+              description: "Sends no requests to the endpoints that fail this check, while others pass it. With `healthCheck: {}`, an endpoint only has to accept connections."
+            limits:
+              type:
+              - object
+              - "null"
+              properties:
+                maxConnections:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Open connections. Further requests wait.
+                maxPendingRequests:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Requests that wait for a connection. Further ones get 503.
+                maxRequests:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Requests that the backend is working on. Further ones get 503.
+              description: What one proxy may send to one backend at a time.
+            loadBalancer:
+              type:
+              - string
+              - "null"
+              enum:
+              - LeastRequest
+              - RoundRobin
+              - null
+              description: "`LeastRequest` (the default for HTTP) or `RoundRobin`."
+          description: >-
+            Sets how a Gateway connects to backends, checks them and chooses among their
+            endpoints.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    BackendTrafficPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/BackendTrafficPolicy"
           description: The items of this page.
         next:
           type:
@@ -9382,8 +9737,8 @@ components:
                     - string
                     - "null"
                     description: >-
-                      A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                      hostnames.
+                      A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                      hostnames. Defaults to all hostnames.
                   port:
                     type:
                     - integer
@@ -9472,7 +9827,7 @@ components:
                   - Remove
                   - Set
                   - null
-                  description: "`Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default with `clientAddress`. `Remove` only removes those of untrusted clients."
+                  description: "`Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default with `clientAddress`. `Remove` only removes those of untrusted clients. Otherwise a Gateway sets only `X-Forwarded-Host`."
               description: Limits and edits of request headers.
             tls:
               type:
@@ -9541,6 +9896,14 @@ components:
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                   description: Time in which a client must send the headers of a request. Defaults to 10s.
+                upload:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time in which a client must send a whole request, unless the response has
+                    begun. By default, only `streamIdle` ends an upload.
               description: The timeouts of requests and client connections. Those of a rule override them.
             retry:
               type:
@@ -30927,6 +31290,7 @@ components:
       - $ref: "#/components/schemas/AuthorizationPolicy"
       - $ref: "#/components/schemas/BackendService"
       - $ref: "#/components/schemas/BackendTLSPolicy"
+      - $ref: "#/components/schemas/BackendTrafficPolicy"
       - $ref: "#/components/schemas/BodyLimitPolicy"
       - $ref: "#/components/schemas/CABundle"
       - $ref: "#/components/schemas/CORSPolicy"

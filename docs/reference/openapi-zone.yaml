@@ -1780,6 +1780,192 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /backendtrafficpolicies:
+    get:
+      tags:
+      - BackendTrafficPolicy
+      summary: Lists BackendTrafficPolicy resources.
+      operationId: listBackendTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/BackendTrafficPolicyList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/backendtrafficpolicies/{name}":
+    get:
+      tags:
+      - BackendTrafficPolicy
+      summary: Returns one BackendTrafficPolicy.
+      operationId: getBackendTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/BackendTrafficPolicy
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - BackendTrafficPolicy
+      summary: Creates or replaces one BackendTrafficPolicy.
+      operationId: putBackendTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/BackendTrafficPolicy
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - BackendTrafficPolicy
+      summary: Deletes one BackendTrafficPolicy.
+      operationId: deleteBackendTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Torii-Emergency"
+      - $ref: "#/components/parameters/Torii-Unprotected"
+      - $ref: "#/components/parameters/Torii-Confirm"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /bodylimitpolicies:
     get:
       tags:
@@ -18952,6 +19138,71 @@ paths:
             application/json:
               schema:
                 $ref: openapi-schemas.yaml#/components/schemas/TrafficReport
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/traffic/failures:
+    get:
+      tags:
+      - Inspection
+      summary: >-
+        Lists recent failed requests, each with its route, its endpoint or policy, and
+        the cause.
+      description: It has only those of the routes that the caller may read.
+      operationId: listFailures
+      parameters:
+      - name: requestId
+        in: query
+        description: Includes only the request with this `x-request-id`, even if it was refused.
+        required: false
+        schema:
+          type: string
+      - name: gateway
+        in: query
+        description: Includes only gateways with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: route
+        in: query
+        description: Includes only routes with this resource name.
+        required: false
+        schema:
+          type: string
+      - name: zone
+        in: query
+        description: Includes only this zone.
+        required: false
+        schema:
+          type: string
+      - name: refused
+        in: query
+        description: >-
+          Also includes the requests that a gateway has refused, such as those without a
+          route or credentials.
+        required: false
+        schema:
+          type: boolean
+      - name: limit
+        in: query
+        description: Returns only this many of the newest requests. Defaults to 30.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          minimum: 0
+      responses:
+        "200":
+          description: The newest failed requests.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/FailureList
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":

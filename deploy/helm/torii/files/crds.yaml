@@ -775,8 +775,8 @@ spec:
                   properties:
                     hostname:
                       description: >-
-                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                        hostnames.
+                        A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                        hostnames. Defaults to all hostnames.
                       type: string
                     port:
                       description: The port of a listener. Defaults to all ports.
@@ -1403,8 +1403,8 @@ spec:
                   properties:
                     hostname:
                       description: >-
-                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                        hostnames.
+                        A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                        hostnames. Defaults to all hostnames.
                       type: string
                     port:
                       description: The port of a listener. Defaults to all ports.
@@ -1461,6 +1461,273 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            properties:
+              ancestors:
+                description: The conditions for each gateway.
+                items:
+                  properties:
+                    ancestorRef:
+                      description: A Gateway, or a target that leads to none.
+                      properties:
+                        group:
+                          type: string
+                        kind:
+                          type: string
+                        name:
+                          type: string
+                        namespace:
+                          type: string
+                        port:
+                          type: integer
+                        sectionName:
+                          type: string
+                      type: object
+                    conditions:
+                      items:
+                        properties:
+                          lastTransitionTime:
+                            format: date-time
+                            type: string
+                          message:
+                            maxLength: 32768
+                            type: string
+                          observedGeneration:
+                            format: int64
+                            minimum: 0.0
+                            type: integer
+                          reason:
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          status:
+                            enum:
+                            - "True"
+                            - "False"
+                            - Unknown
+                            type: string
+                          type:
+                            maxLength: 316
+                            type: string
+                        required:
+                        - lastTransitionTime
+                        - message
+                        - reason
+                        - status
+                        - type
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
+                    controllerName:
+                      description: The controller that wrote the entry.
+                      type: string
+                  type: object
+                maxItems: 16
+                type: array
+              conditions:
+                description: The conditions while there is no ancestor.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  labels:
+    gateway.networking.k8s.io/policy: Inherited
+  name: backendtrafficpolicies.torii.io
+spec:
+  group: torii.io
+  names:
+    categories:
+    - edge
+    kind: BackendTrafficPolicy
+    listKind: BackendTrafficPolicyList
+    plural: backendtrafficpolicies
+    singular: backendtrafficpolicy
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRefs[0].name
+      name: Target
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Accepted")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Programmed")].status
+      name: Programmed
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Sets how a Gateway connects to backends, checks them and chooses among their
+          endpoints.
+        properties:
+          spec:
+            description: >-
+              Sets how a Gateway connects to backends, checks them and chooses among their
+              endpoints.
+            properties:
+              healthCheck:
+                description: "Sends no requests to the endpoints that fail this check, while others pass it. With `healthCheck: {}`, an endpoint only has to accept connections."
+                properties:
+                  grpcService:
+                    description: >-
+                      Asks gRPC's health service about this service, or about the server if it is
+                      empty. Needs HTTP/2.
+                    type: string
+                  healthyThreshold:
+                    description: Passed checks that make it healthy again, from 1 (the default) to 100.
+                    type: integer
+                  hostname:
+                    description: >-
+                      The `Host` of the check. Defaults to the backend's TLS or DNS name, or else to
+                      `localhost`.
+                    type: string
+                  interval:
+                    description: Time between checks, from 500ms to 1h. Defaults to 2s.
+                    type: string
+                  path:
+                    description: Requests this path with `GET`.
+                    type: string
+                  statuses:
+                    description: The statuses with which `path` passes. Defaults to 200 and 204.
+                    items:
+                      type: integer
+                    type: array
+                  timeout:
+                    description: >-
+                      From 10ms to 5s. Defaults to 1500ms. A change to a backend waits for its first
+                      check.
+                    type: string
+                  unhealthyThreshold:
+                    description: >-
+                      Checks without a response that make an endpoint unhealthy, from 1 to 100.
+                      Defaults to 2. One response with another status is enough.
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              limits:
+                description: What one proxy may send to one backend at a time.
+                properties:
+                  maxConnections:
+                    description: Open connections. Further requests wait.
+                    type: integer
+                  maxPendingRequests:
+                    description: Requests that wait for a connection. Further ones get 503.
+                    type: integer
+                  maxRequests:
+                    description: Requests that the backend is working on. Further ones get 503.
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              loadBalancer:
+                description: "`LeastRequest` (the default for HTTP) or `RoundRobin`."
+                enum:
+                - LeastRequest
+                - RoundRobin
+                type: string
+              targetRefs:
+                description: >-
+                  Whole Gateways, or routes or rules for their Services and Hosts. May be empty
+                  if rules name the policy in an `ExtensionRef` filter.
+                items:
+                  description: A gateway or route that a policy applies to.
+                  properties:
+                    group:
+                      description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                      type: string
+                    kind:
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    mesh:
+                      description: The mesh of a Kuma target. Defaults to `default`.
+                      type: string
+                    name:
+                      description: Name of the target. Required.
+                      type: string
+                    sectionName:
+                      description: >-
+                        Selects the listener or the rule with this name. Only for the kinds of Gateway
+                        API.
+                      type: string
+                    tags:
+                      additionalProperties:
+                        type: string
+                      description: Selects the listeners of a MeshGateway that have these tags.
+                      type: object
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              timeouts:
+                description: The timeouts of connections to backends.
+                properties:
+                  connect:
+                    description: >-
+                      Time to open a connection, with its TLS handshake. From 10ms to 5m. Defaults to
+                      2s.
+                    type: string
+                  connectionIdle:
+                    description: >-
+                      Time for which a connection is kept without a request, or on a TCPRoute or
+                      TLSRoute without data. From 10ms to 24h. Defaults to 1s for HTTP/1.1, and otherwise
+                      to 1h.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -2157,7 +2424,7 @@ spec:
                 description: Limits and edits of request headers.
                 properties:
                   forwarded:
-                    description: "`Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default with `clientAddress`. `Remove` only removes those of untrusted clients."
+                    description: "`Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default with `clientAddress`. `Remove` only removes those of untrusted clients. Otherwise a Gateway sets only `X-Forwarded-Host`."
                     enum:
                     - Remove
                     - Set
@@ -2194,8 +2461,8 @@ spec:
                   properties:
                     hostname:
                       description: >-
-                        A hostname, a wildcard such as `*.example.com`, or `*`. Defaults to all
-                        hostnames.
+                        A hostname, a wildcard such as `*.example.com`, or `*` for the routes without
+                        hostnames. Defaults to all hostnames.
                       type: string
                     port:
                       description: The port of a listener. Defaults to all ports.
@@ -2271,6 +2538,11 @@ spec:
                     description: >-
                       Time for which a request, stream or WebSocket may have no data. `0s` disables
                       it. Defaults to 30m.
+                    type: string
+                  upload:
+                    description: >-
+                      Time in which a client must send a whole request, unless the response has
+                      begun. By default, only `streamIdle` ends an upload.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
