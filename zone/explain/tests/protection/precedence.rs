@@ -195,6 +195,17 @@ fn rule_with_same_path_needs_exemption() {
 }
 
 #[test]
+fn same_expression_to_another_backend_leaves_no_letter_case_open() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("{type: BackendService, name: blog.ns, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");
+    zone.write(r"route admin * ~.*\.php; policy staff admin; route app b.com /");
+    let matches = json!([{"path": {"type": "RegularExpression", "value": r".*\.php"}}]);
+    let rule = json!({"matches": matches, "backendRefs": [{"name": "blog", "port": 80}]});
+    zone.write(&route("blog", &["b.com"], rule));
+    zone.expect("b.com/a.php 200, b.com/a.PHP 400, b.com/a 200");
+}
+
+#[test]
 fn route_to_another_backend_keeps_its_precedence() {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("{type: BackendService, name: blog.ns, spec: {ports: [{port: 80, endpoints: [{address: 127.0.1.2, port: 80}]}]}}");

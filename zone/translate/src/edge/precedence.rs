@@ -167,7 +167,12 @@ impl<'a> Search<'a> {
                 }
                 let takes_all = covers_path(&rival.matcher.path, &matcher.path)
                     && implies_conditions([matcher; 2], &rival.matcher);
-                if takes_all || inserted > 0 && self.parts > MAX_PARTS {
+                // An open expression leaves the other letter cases to later routes, and only a part refuses them.
+                let leaves_other_cases = inserted == 0
+                    && matches!(rival.matcher.path, ir::PathMatch::Regex(_))
+                    && matches!(matcher.path, ir::PathMatch::Regex(_))
+                    && self.route.checks().iter().any(|check| rival.lacks(check));
+                if takes_all && !leaves_other_cases || inserted > 0 && self.parts > MAX_PARTS {
                     return;
                 }
             }
