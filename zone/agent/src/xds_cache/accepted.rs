@@ -208,11 +208,14 @@ impl AcceptedConfig {
         self.holds_candidate |= self.is_canary;
     }
 
-    /// Returns whether a response of the zone has anything that the earlier Envoy did not have. Secrets do
-    /// not count, because a new Envoy gets a new identity, and open connections keep theirs anyway.
+    /// Returns whether a response of the zone has anything that the earlier Envoy did not have. The first
+    /// version of a secret does not count, because a new Envoy gets a new identity.
     pub(super) fn differs_from_saved(&self, response: &DeltaDiscoveryResponse) -> bool {
         if response.type_url == TypeUrl::Secret.as_str() {
-            return false;
+            let held = self.types.get(&response.type_url).map(|state| &state.held);
+            let is_held =
+                |secret: &Resource| held.is_some_and(|held| held.contains_key(&secret.name));
+            return response.resources.iter().any(is_held);
         }
         let saved = self.types.get(&response.type_url).map(|state| &state.saved);
         // Versions differ where a resource names a socket of the agent.

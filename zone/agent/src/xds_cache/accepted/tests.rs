@@ -381,3 +381,19 @@ fn certificate_is_saved_across_restarts_until_zone_removes_it() {
     });
     assert!(second.resources().is_empty());
 }
+
+#[test]
+fn only_replaced_secret_is_a_change_for_the_earlier_envoy() {
+    let type_url = TypeUrl::Secret.as_str();
+    let secret = |version| resource(type_url, "users", version, Vec::new());
+    let response = |version| DeltaDiscoveryResponse {
+        type_url: type_url.to_owned(),
+        resources: vec![secret(version)],
+        ..DeltaDiscoveryResponse::default()
+    };
+    let mut config = AcceptedConfig::default();
+    config.record_request(&request(type_url, &["users"]));
+    assert!(!config.differs_from_saved(&response("1")));
+    accept(&mut config, secret("1"));
+    assert!(config.differs_from_saved(&response("2")));
+}
