@@ -2,8 +2,8 @@
 //! or ZoneEgress.
 //!
 //! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
-//! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, checks
-//! passwords and rate limits for Envoy, and drains it on shutdown or reload. The entry point is [`AgentFlags::run`].
+//! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, resolves
+//! the names of backends, checks passwords and rate limits for Envoy, and drains it on shutdown or reload. The entry point is [`AgentFlags::run`].
 //!
 //! # Where decisions are made
 //!
@@ -29,6 +29,7 @@ mod policy_services;
 mod port_check;
 mod readiness;
 mod reload;
+mod resolver;
 mod resource;
 mod run;
 mod service;

@@ -9,14 +9,15 @@ use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use tokio::net::TcpListener;
+use tokio_util::task::AbortOnDropHandle;
 use torii_dns::DnsServer;
 use torii_runtime::process::Launcher;
 
 use crate::bootstrap::ResourceLimits;
-use crate::host_check;
 use crate::memory_limit::max_heap_size;
 use crate::worker::{Command, Control, Event, next_command};
 use crate::xds_cache::Source;
@@ -27,6 +28,7 @@ use crate::{
     WorkDir, XdsCache, XdsProxy, ZoneAddresses, ZoneCredentials, find_envoy, read_version,
     supervise, wait_for_port,
 };
+use crate::{host_check, resolver};
 use ready::{report_status, wait_for_successor};
 use start::Start;
 
@@ -242,6 +244,9 @@ impl AgentFlags {
             metadata.insert("torii.policySocket".to_owned(), absolute_path(socket));
             metadata.insert("torii.certificates".to_owned(), "true".to_owned());
         }
+        // A sidecar can have a cluster for every external service, and its lookups may be redirected.
+        let resolves_names =
+            proxy.may_be_builtin_gateway() || proxy.proxy_type == ProxyType::Egress;
         if dns_server.is_some() {
             request = request.with_dns();
         }
@@ -270,8 +275,23 @@ impl AgentFlags {
             },
         };
         let (config, resources, source) = start.config(&mut credentials).await?;
-        let bootstrap = sockets.write("bootstrap.yaml", config.bootstrap.as_bytes())?;
+        let mut bootstrap = config.bootstrap.clone();
         let mut cache = XdsCache::new(start.state_dir.clone(), config, resources);
+        let mut resolver_task = None;
+        let path = sockets.resolver_socket();
+        if resolves_names && let Some(extended) = resolver::add_to_bootstrap(&bootstrap, &path) {
+            bootstrap = extended;
+            let resolver = cache.resolver.insert(Arc::default());
+            resolver
+                .lookups
+                .load(start.state_dir, &credentials.cipher());
+            resolver_task = Some(
+                resolver
+                    .serve(&path)
+                    .map_err(|source| DataplaneError::WorkDir { path, source })?,
+            );
+        }
+        let bootstrap = sockets.write("bootstrap.yaml", bootstrap.as_bytes())?;
         if is_successor {
             cache.suspend_saving();
         }
@@ -326,6 +346,7 @@ impl AgentFlags {
             access_logs,
             traffic,
             _policy_services: policy_services,
+            _resolver: resolver_task,
             shutdown: ShutdownPlan {
                 xds_proxy,
                 local_services,
@@ -386,6 +407,7 @@ struct PreparedProxy {
     access_logs: Option<AccessLogs>,
     traffic: Option<TrafficCounter>,
     _policy_services: Option<PolicyServices>,
+    _resolver: Option<AbortOnDropHandle<()>>,
     shutdown: ShutdownPlan,
     readiness: ReadinessCheck,
     readiness_port: Option<ReadinessPort>,

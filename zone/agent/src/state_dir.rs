@@ -22,6 +22,8 @@ pub(crate) enum StateFile {
     Config,
     /// The successor of the token.
     Token,
+    /// The last addresses of the hostnames of backends.
+    Addresses,
 }
 
 /// One proxy's files in a directory that several proxies can share. All methods block.
@@ -140,6 +142,7 @@ impl StateFile {
         match self {
             Self::Config => "config",
             Self::Token => "token",
+            Self::Addresses => "addresses",
         }
     }
 }

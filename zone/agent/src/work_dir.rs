@@ -159,6 +159,11 @@ impl SocketDir {
         self.path.join("policy.sock")
     }
 
+    /// Returns the socket on which Envoy gets the addresses of hostnames.
+    pub(crate) fn resolver_socket(&self) -> PathBuf {
+        self.path.join("names.sock")
+    }
+
     /// Returns the socket of the xDS proxy.
     pub(crate) fn xds_socket(&self) -> PathBuf {
         self.path.join("zone.sock")

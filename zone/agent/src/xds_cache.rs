@@ -21,6 +21,7 @@ use torii_ir::name::AGENT_CLUSTER;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
 use crate::StateDir;
+use crate::resolver::Resolver;
 use crate::state_dir::StateFile;
 use accepted::AcceptedConfig;
 use accepted::Rejection;
@@ -36,6 +37,8 @@ const WRITE_DELAY: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval at which the header of an unchanged file is written again, so that its age is that of the last connection.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Interval at which changed addresses are saved. Some hostnames resolve differently on every lookup.
+const ADDRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What the zone last told the proxy, and when.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +54,8 @@ struct LastContact {
 pub(crate) struct XdsCache {
     accepted: Mutex<AcceptedConfig>,
     certificates: Arc<Certificates>,
+    /// `None` for a sidecar and an ingress, whose Envoy resolves names itself.
+    pub(crate) resolver: Option<Arc<Resolver>>,
     contact: Mutex<LastContact>,
     changed: Notify,
     /// When the configuration was saved, while Envoy serves it without the zone.
@@ -193,8 +198,17 @@ impl XdsCache {
         &self,
         request: &DeltaDiscoveryRequest,
     ) -> Option<DeltaDiscoveryResponse> {
-        let response = self.lock().respond(request);
-        response.inspect(|response| self.observe(response))
+        let mut response = self.lock().respond(request)?;
+        self.observe(&response);
+        self.use_resolver(&mut response);
+        Some(response)
+    }
+
+    /// Makes the clusters of a response use the agent's resolver. Returns whether that changed any.
+    pub(crate) fn use_resolver(&self, response: &mut DeltaDiscoveryResponse) -> bool {
+        self.resolver
+            .as_ref()
+            .is_some_and(|resolver| resolver.convert(response))
     }
 
     /// Returns a token that is canceled when Envoy gets the cluster through which policies call the
@@ -227,7 +241,9 @@ impl XdsCache {
         &self,
         request: &DeltaDiscoveryRequest,
     ) -> Option<DeltaDiscoveryResponse> {
-        self.lock().deferred_clusters(request)
+        let mut response = self.lock().deferred_clusters(request)?;
+        self.use_resolver(&mut response);
+        Some(response)
     }
 
     /// Returns whether Envoy has clusters that are not warm yet.
@@ -267,6 +283,7 @@ impl XdsCache {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut refreshes = tokio::time::interval(REFRESH_INTERVAL);
+        let mut address_checks = tokio::time::interval(ADDRESS_INTERVAL);
         loop {
             tokio::select! {
                 _ = refreshes.tick() => self.written.lock().await.content = None,
@@ -278,6 +295,10 @@ impl XdsCache {
                         self.lock().forget_candidate();
                     }
                 }
+                _ = address_checks.tick() => {
+                    self.save_addresses(cipher()).await;
+                    continue;
+                }
                 _ = checks.tick() => self.lock().record_minute(),
             }
             self.save(cipher()).await;
@@ -287,6 +308,17 @@ impl XdsCache {
     /// Updates the file, if it is out of date. A failure is logged, and costs only the file.
     /// A write that has begun completes even if the future is dropped.
     pub(crate) async fn save(&self, cipher: TokenCipher) {
+        self.save_config(cipher.clone()).await;
+        self.save_addresses(cipher).await;
+    }
+
+    async fn save_addresses(&self, cipher: TokenCipher) {
+        if let Some(resolver) = &self.resolver {
+            resolver.lookups.save(self.state_dir.clone(), cipher).await;
+        }
+    }
+
+    async fn save_config(&self, cipher: TokenCipher) {
         let mut written = Arc::clone(&self.written).lock_owned().await;
         let state_dir = self.state_dir.clone();
         if self.lock().is_revoked() {

@@ -54,4 +54,4 @@ pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersio
 pub use route_tree::RouteTrees;
 pub use scoped_routes::{PathSplit, ScopedListeners, ScopedRouteTables, without_unused_scopes};
 pub use tls::identity::ProxyIdentity;
-pub use warming::{backend_wait, waits_for_dns};
+pub use warming::{backend_wait, endpoint_hostname, waits_for_dns};

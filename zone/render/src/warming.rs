@@ -1,9 +1,14 @@
 //! Tells which clusters can keep a starting Envoy from requesting its listeners.
 
+use std::net::IpAddr;
+
 use prost::Message as _;
 
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
+use torii_proto::envoy::config::core::v3::address::Address;
+use torii_proto::envoy::config::endpoint::v3::LbEndpoint;
+use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
 
 /// The extension that a patch can use in place of the two DNS discovery types.
 const DNS_CLUSTER_TYPE: &str = "envoy.cluster.dns";
@@ -18,6 +23,21 @@ pub fn backend_wait(cluster: &[u8]) -> Option<&'static str> {
 /// Returns whether an encoded cluster is warm only after a DNS lookup.
 pub fn waits_for_dns(cluster: &[u8]) -> bool {
     Cluster::decode(cluster).is_ok_and(|cluster| uses_dns(&cluster))
+}
+
+/// Returns the hostname of an endpoint, or `None` if it needs no lookup.
+pub fn endpoint_hostname(endpoint: &LbEndpoint) -> Option<&str> {
+    let HostIdentifier::Endpoint(endpoint) = endpoint.host_identifier.as_ref()? else {
+        return None;
+    };
+    let Address::SocketAddress(socket) = endpoint.address.as_ref()?.address.as_ref()? else {
+        return None;
+    };
+    socket
+        .address
+        .parse::<IpAddr>()
+        .is_err()
+        .then_some(&socket.address)
 }
 
 fn uses_dns(cluster: &Cluster) -> bool {

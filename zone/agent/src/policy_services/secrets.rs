@@ -11,10 +11,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
-use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::Frame;
+use http_body_util::BodyExt as _;
 use prost::Message;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -31,7 +29,7 @@ use torii_render::TypeUrl;
 use torii_runtime::rejection_log::untrusted_message;
 
 use crate::xds_cache::{Certificate, Certificates};
-use crate::xds_proxy::messages::{MessageBuffer, decode, encode};
+use crate::xds_proxy::messages::{MessageBuffer, decode, encode, stream_response};
 
 const PATH: &str = "/envoy.service.secret.v3.SecretDiscoveryService/DeltaSecrets";
 /// Number of server names with uppercase letters that Envoy keeps. It loads a certificate again for each
@@ -123,16 +121,11 @@ impl tower::Service<Request<Body>> for SecretService {
             subscription: None,
             last_nonce: 0,
         };
-        let frames = futures::stream::unfold(stream, |mut stream| async move {
+        let messages = futures::stream::unfold(stream, |mut stream| async move {
             stream.wait_for_change().await?;
-            let frame = Frame::data(encode(&stream.response()));
-            Some((Ok::<_, Infallible>(frame), stream))
+            Some((encode(&stream.response()), stream))
         });
-        let mut response = Response::new(Body::new(StreamBody::new(frames)));
-        response
-            .headers_mut()
-            .insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        ready(Ok(response))
+        ready(Ok(stream_response(messages)))
     }
 }
 

@@ -1,7 +1,15 @@
 //! Splits the body of a gRPC stream into its messages, and encodes and decodes those.
 
+use std::convert::Infallible;
+
 use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt as _};
+use http::Response;
+use http::header::{CONTENT_TYPE, HeaderValue};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use prost::Message;
+use tonic::body::Body;
 
 /// Length of a gRPC message prefix: the compression flag and the message length.
 pub(super) const PREFIX_LEN: usize = 5;
@@ -46,4 +54,16 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
     [&[0_u8][..], &length.to_be_bytes()[..], &body[..]]
         .concat()
         .into()
+}
+
+/// Returns a gRPC response that streams [encoded](encode) messages.
+pub(crate) fn stream_response(
+    messages: impl Stream<Item = Bytes> + Send + 'static,
+) -> Response<Body> {
+    let frames = messages.map(|message| Ok::<_, Infallible>(Frame::data(message)));
+    let mut response = Response::new(Body::new(StreamBody::new(frames)));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
 }

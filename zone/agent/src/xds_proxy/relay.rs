@@ -95,13 +95,17 @@ impl ResponseRelay {
         let mut output = BytesMut::new();
         self.messages.push(data);
         while let Some(message) = self.messages.take() {
-            if let Some(response) = decode::<DeltaDiscoveryResponse>(&message) {
+            if let Some(mut response) = decode::<DeltaDiscoveryResponse>(&message) {
                 cache.record_response(&response);
                 if let Some(ack) = cache.certificates().apply(&response) {
                     cache.record_request(&ack);
                     if let Err(TrySendError::Full(_)) = self.acks.try_send(encode(&ack)) {
                         self.forwarder.reconnect();
                     }
+                    continue;
+                }
+                if cache.use_resolver(&mut response) {
+                    output.extend_from_slice(&encode(&response));
                     continue;
                 }
             }

@@ -66,7 +66,7 @@ pub(super) fn cluster(
         Upstream::External {
             endpoints,
             ipv6: upstreams.ipv6,
-            // A tenant must not get the names that only the gateway's host knows, or a thread for each name.
+            // Envoy has a thread for each such name, so tenants must not choose them.
             system_resolver: !input.gateway.allows_external_name,
             service_tls: tls,
             failover_tls: None,

@@ -6,6 +6,9 @@ use tower::Service as _;
 
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+
 use super::*;
 
 /// Sets or removes the certificate of `a.example` on port 443.
