@@ -51,7 +51,7 @@ use crate::engine::last_known_good::{self, LastKnownGood};
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::gateway_api::GatewayApiStatus;
-use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker};
+use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
@@ -326,14 +326,6 @@ impl Components {
             inventory: inventory.clone(),
             traffic: traffic.by_proxy.clone(),
         };
-        let dns = DnsChecker {
-            tracker: endpoint_health.dns(),
-            admin_streams: queries.admin_streams.clone(),
-            status_table: status_table.clone(),
-            snapshots: snapshots.clone(),
-            engine: handle.clone(),
-        };
-        tasks.spawn_loop("DNS checks", dns.run());
         let kds_status = KdsClientStatus {
             error: if is_leader {
                 String::new()
@@ -347,7 +339,7 @@ impl Components {
         let health = handle.traffic_health.clone();
         tasks.spawn_loop(
             "traffic health",
-            health.run(handle.clone(), snapshots.clone()),
+            health.run(handle.clone(), snapshots.clone(), endpoint_health.clone()),
         );
         let kds_client = KdsClient {
             config: Arc::clone(config),

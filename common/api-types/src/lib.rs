@@ -1,6 +1,5 @@
 //! Request and response bodies of the REST API, shared by servers and clients. The OpenAPI document
-//! is generated from these types, so their doc comments are user documentation. [`lrs_extension`] is
-//! the exception: it has what the data plane agent adds to Envoy's load reports.
+//! is generated from these types, so their doc comments are user documentation.
 //!
 //! Clients and servers can differ by one minor version (decision 022). A new response field needs a
 //! default, and a response enum needs a fallback for unknown values. Requests reject unknown
@@ -23,7 +22,6 @@ pub mod gateway_routes;
 pub mod hostnames;
 pub mod inspect;
 pub mod login;
-pub mod lrs_extension;
 pub mod maintenance;
 pub mod members;
 pub mod messages;

@@ -39,6 +39,7 @@ impl Finding {
             (
                 Code::NotAcknowledged
                 | Code::BackendUnverified
+                | Code::RequestsUnverified
                 | Code::ProxyPending
                 | Code::ZonePending,
                 _,

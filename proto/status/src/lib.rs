@@ -33,6 +33,8 @@ pub mod traffic {
     }
 }
 
+mod load;
+
 mod layouts {
     use torii_proto::codec;
 

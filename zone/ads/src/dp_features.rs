@@ -71,6 +71,9 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
         log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
         dns: metadata.and_then(dns_mode),
         envoy_version: Arc::default(),
+        reports_lookups: metadata.is_some_and(|metadata| {
+            text_field(metadata, &["dynamicMetadata", "torii.lookups"]) == "true"
+        }),
         extra_listen_addresses: metadata.map(parse_extra_addresses).unwrap_or_default(),
         host_addresses: host_addresses(metadata),
         ipv6: metadata.and_then(|metadata| field(metadata, &["ipv6Enabled"]))

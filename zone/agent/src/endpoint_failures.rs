@@ -10,12 +10,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
-use torii_api_types::lrs_extension::{ExtraEndpointStats, encode_extra_stats};
 use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
-use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
+use torii_status_proto::traffic::v1::{EndpointLoad, LoadReport};
 
 use super::EnvoyAdmin;
 
@@ -51,8 +49,8 @@ impl EndpointFailures {
         }
     }
 
-    /// Returns the bytes to append to the given load report.
-    pub(crate) async fn supplement(&mut self, report: &[u8]) -> Vec<u8> {
+    /// Adds the failures to a load report of Envoy.
+    pub(crate) async fn supplement(&mut self, report: &mut LoadReport) {
         let started = Instant::now();
         if started >= self.next_poll {
             if let Err(error) = self.poll(report).await {
@@ -61,10 +59,10 @@ impl EndpointFailures {
             self.next_poll =
                 Instant::now() + (started.elapsed() * POLL_DELAY_FACTOR).min(MAX_POLL_DELAY);
         }
-        self.counts.supplement()
+        self.counts.supplement(report);
     }
 
-    async fn poll(&mut self, report: &[u8]) -> io::Result<()> {
+    async fn poll(&mut self, report: &LoadReport) -> io::Result<()> {
         let statistics = self.admin.get(FAILURE_COUNTERS_PATH).await?;
         let counters = parse_counters(&statistics);
         self.counts.record_refusals(&statistics);
@@ -72,22 +70,14 @@ impl EndpointFailures {
         if let Some(filter) = self.counts.changed_filter(&counters) {
             let page = format!("/clusters?format=json{filter}");
             let page = self.admin.get(&page).await?;
+            // A load report omits the clusters that were created since the previous one.
+            let reported = report.clusters.keys().cloned().collect();
             self.counts
-                .record_clusters(&serde_json::from_str(&page)?, &reported_clusters(report));
+                .record_clusters(&serde_json::from_str(&page)?, &reported);
         }
         self.counts.set_counters(counters);
         Ok(())
     }
-}
-
-/// Returns the clusters in a load report. It omits clusters created since the previous report.
-fn reported_clusters(report: &[u8]) -> BTreeSet<String> {
-    let report = LoadStatsRequest::decode(report).unwrap_or_default();
-    report
-        .cluster_stats
-        .into_iter()
-        .map(|cluster| cluster.cluster_name)
-        .collect()
 }
 
 /// Parses the failure count of each cluster, keyed by its name pattern.
@@ -146,7 +136,7 @@ struct FailureCounts {
     /// Failed connections per cluster and endpoint since Envoy started.
     failed: BTreeMap<String, BTreeMap<SocketAddr, u64>>,
     /// Failures to include in the next report.
-    unreported: BTreeMap<(String, SocketAddr), ExtraEndpointStats>,
+    unreported: BTreeMap<(String, SocketAddr), EndpointLoad>,
 }
 
 impl FailureCounts {
@@ -214,7 +204,7 @@ impl FailureCounts {
                 // although it has responded since.
                 let successes_unreported =
                     !reported.contains(&cluster.name) && host.count("rq_total") > 0;
-                let delta = ExtraEndpointStats {
+                let delta = EndpointLoad {
                     connect_failures: if successes_unreported {
                         0
                     } else {
@@ -226,6 +216,7 @@ impl FailureCounts {
                         && new_failures > 0
                         && !host.health_status.failed_active_health_check
                         && !host.health_status.failed_outlier_check,
+                    ..EndpointLoad::default()
                 };
                 if count > 0 {
                     failed.insert(address, count);
@@ -234,7 +225,7 @@ impl FailureCounts {
                 let is_served =
                     |is_ipv6| served.contains(&(host.hostname.as_str(), address.port(), is_ipv6));
                 let is_unused = !is_served(address.is_ipv6()) && is_served(!address.is_ipv6());
-                if !is_unused && delta != ExtraEndpointStats::default() {
+                if !is_unused && delta != EndpointLoad::default() {
                     let key = (cluster.name.clone(), address);
                     let stats = self.unreported.entry(key).or_default();
                     stats.connect_failures += delta.connect_failures;
@@ -256,18 +247,16 @@ impl FailureCounts {
         self.counters = counters;
     }
 
-    /// Encodes the supplement. Connection failures are reported once, and failing health checks
+    /// Adds what is unreported. Connection failures are reported once, and failing health checks
     /// every time.
-    fn supplement(&mut self) -> Vec<u8> {
-        let entries = self.unreported.iter();
-        let bytes = encode_extra_stats(
-            entries.map(|((cluster, address), stats)| (&**cluster, *address, *stats)),
-        );
+    fn supplement(&mut self, report: &mut LoadReport) {
+        for ((cluster, address), stats) in &self.unreported {
+            report.add(cluster, *address, *stats);
+        }
         self.unreported.retain(|_, stats| {
             stats.connect_failures = 0;
             stats.failed_health_check
         });
-        bytes
     }
 }
 

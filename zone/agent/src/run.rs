@@ -19,6 +19,7 @@ use torii_runtime::process::Launcher;
 
 use crate::bootstrap::ResourceLimits;
 use crate::memory_limit::max_heap_size;
+use crate::report::Reporter;
 use crate::worker::{Command, Control, Event, next_command};
 use crate::xds_cache::Source;
 use crate::{
@@ -100,6 +101,7 @@ impl AgentFlags {
         if let Some(traffic) = prepared.traffic {
             traffic.finish().await;
         }
+        prepared.reporter.finish().await;
         if has_handed_over {
             prepared.sockets.remove();
         }
@@ -247,6 +249,11 @@ impl AgentFlags {
         // A sidecar can have a cluster for every external service, and its lookups may be redirected.
         let resolves_names =
             proxy.may_be_builtin_gateway() || proxy.proxy_type == ProxyType::Egress;
+        if resolves_names {
+            request
+                .dynamic_metadata
+                .insert("torii.lookups".to_owned(), "true".to_owned());
+        }
         if dns_server.is_some() {
             request = request.with_dns();
         }
@@ -310,11 +317,22 @@ impl AgentFlags {
             xds_proxy.start_from_disk();
         }
         xds_proxy.start_calls(&request, EnvoyAdmin::new(&admin));
-        if let Some(traffic) = &mut traffic {
-            traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
-            if proxy.may_be_builtin_gateway() && request.resources.max_heap_size_bytes > 0 {
-                traffic.watch_overload(EnvoyAdmin::new(&admin), &request.resources);
-            }
+        let requests = traffic
+            .as_ref()
+            .map(|traffic| Arc::clone(&traffic.counts))
+            .unwrap_or_default();
+        let reporter = Reporter::start(
+            xds_proxy.channel(),
+            request.node(),
+            EnvoyAdmin::new(&admin),
+            xds_proxy.state_sources(),
+            requests,
+        );
+        if let Some(traffic) = &mut traffic
+            && proxy.may_be_builtin_gateway()
+            && request.resources.max_heap_size_bytes > 0
+        {
+            traffic.watch_overload(EnvoyAdmin::new(&admin), &request.resources);
         }
         let policy_services = policy_socket
             .map(|path| {
@@ -345,6 +363,7 @@ impl AgentFlags {
             envoy,
             access_logs,
             traffic,
+            reporter,
             _policy_services: policy_services,
             _resolver: resolver_task,
             shutdown: ShutdownPlan {
@@ -406,6 +425,7 @@ struct PreparedProxy {
     bootstrap: PathBuf,
     access_logs: Option<AccessLogs>,
     traffic: Option<TrafficCounter>,
+    reporter: Reporter,
     _policy_services: Option<PolicyServices>,
     _resolver: Option<AbortOnDropHandle<()>>,
     shutdown: ShutdownPlan,

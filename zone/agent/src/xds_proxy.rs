@@ -9,7 +9,6 @@ mod admin_stream;
 mod attempt;
 mod body;
 mod channel;
-mod load_reports;
 pub(crate) mod messages;
 mod relay;
 mod saved_config;
@@ -44,13 +43,14 @@ use torii_api_types::tokens::REVOKED_HEADER;
 use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, XdsCache, ZoneAddresses, ZoneCredentials};
+use super::{EnvoyAdmin, ProxyRequest, XdsCache, ZoneAddresses, ZoneCredentials};
+use crate::load_reports::{self, LoadReports};
+use crate::report::StateSources;
 use crate::xds_cache::Source;
 
 use attempt::AdsAttempt;
 use body::{RequestStream, ResponseStream};
 pub(crate) use channel::ZoneChannel;
-use load_reports::EnrichedLoadReports;
 use relay::RequestRelay;
 use saved_config::SavedAds;
 
@@ -76,7 +76,7 @@ pub(crate) struct XdsProxy {
 }
 
 /// Body of a stream to the zone, from Envoy or from the agent itself.
-type UpstreamBody = Either<Either<RequestStream, EnrichedLoadReports>, tonic::body::Body>;
+type UpstreamBody = Either<RequestStream, tonic::body::Body>;
 
 type ZoneClient<B = UpstreamBody> =
     legacy::Client<TimeoutConnector<HttpsConnector<HttpConnector>>, B>;
@@ -88,8 +88,7 @@ struct StreamForwarder {
     /// The current credentials, and a client that trusts their CA.
     upstream: Mutex<(ZoneCredentials, ZoneClient)>,
     shutdown: CancellationToken,
-    /// Endpoint failures that Envoy omits from its load reports.
-    failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
+    load_reports: Arc<LoadReports>,
     /// The last logged error, to avoid repeating it. Empty while the zone serves the proxy.
     last_error: Arc<Mutex<String>>,
     cache: Arc<XdsCache>,
@@ -126,7 +125,7 @@ impl XdsProxy {
             zone: zone.clone(),
             upstream: Mutex::new((credentials, client)),
             shutdown: shutdown.clone(),
-            failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::new(admin))),
+            load_reports: Arc::new(LoadReports::new(admin)),
             last_error: Arc::default(),
             cache: Arc::new(cache),
             use_saved: AtomicBool::new(false),
@@ -197,6 +196,21 @@ impl XdsProxy {
         lock(&self.tasks).abort_all();
     }
 
+    /// Returns what the agent reports about the state of the proxy.
+    pub(crate) fn state_sources(&self) -> StateSources {
+        let cache = self.cache();
+        StateSources {
+            lookups: cache
+                .resolver
+                .as_ref()
+                .map(|resolver| Arc::clone(&resolver.lookups))
+                .unwrap_or_default(),
+            load: Arc::clone(&self.forwarder.load_reports),
+            certificates: Arc::clone(cache.certificates()),
+            stopping: self.shutdown.clone(),
+        }
+    }
+
     /// Returns a channel for the agent's own streams.
     pub(crate) fn channel(&self) -> ZoneChannel {
         ZoneChannel(Arc::clone(&self.forwarder))
@@ -261,6 +275,10 @@ impl StreamForwarder {
         if self.shutdown.is_cancelled() {
             return unavailable("the proxy is shutting down");
         }
+        if request.uri().path() == load_reports::PATH {
+            let Ok(response) = self.load_reports.server().oneshot(request).await;
+            return response.map(Either::Right);
+        }
         let is_cached = request.uri().path() == saved_config::PATH;
         if is_cached && self.use_saved.swap(false, Ordering::Relaxed) {
             let Ok(response) = SavedAds::server(Arc::clone(&self.cache))
@@ -321,11 +339,6 @@ impl StreamForwarder {
     ) -> Result<Response<Incoming>, String> {
         let (head, body) = request.into_parts();
         let body = RequestStream::new(body, self.shutdown.clone(), relay);
-        let body = if head.uri.path() == load_reports::PATH {
-            Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
-        } else {
-            Either::Left(body)
-        };
         let (client, request) = self.readdress(Request::from_parts(head, Either::Left(body)))?;
         client
             .request(request)

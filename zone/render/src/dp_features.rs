@@ -23,6 +23,8 @@ pub struct DataplaneFeatures {
     pub extra_listen_addresses: Arc<[IpAddr]>,
     /// The host's addresses when the agent started. Empty if the agent does not report them.
     pub host_addresses: Arc<[IpAddr]>,
+    /// Whether the agent resolves the hostnames of clusters, and reports the results.
+    pub reports_lookups: bool,
     /// Whether the host has IPv6.
     pub ipv6: bool,
     /// Whether the agent was told that traffic is redirected (`kuma-dp run --transparent-proxy`).

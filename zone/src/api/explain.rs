@@ -24,9 +24,7 @@ use torii_pipeline::render_gateway;
 use torii_runtime::{blocking_pool, clock};
 
 use crate::api::proxy_query::ProxyQueryHandler;
-use crate::health::endpoint_health::{
-    DegradedService, add_health, add_outbound_health, degraded_services, traffic_failure,
-};
+use crate::health::endpoint_health::{add_health, add_outbound_health};
 
 const TITLE: &str = "Could not explain the request";
 
@@ -81,7 +79,7 @@ impl ProxyQueryHandler {
             .map(|problem| format!("proxy {proxy}: {}", problem.reason));
         let endpoint_health = self.endpoint_health.clone();
         let statuses = self.status_table.clone();
-        let degraded = self.degraded_services().await?;
+        let backends = self.engine.status().borrow().backends.clone();
         let withheld = self
             .engine
             .status()
@@ -93,7 +91,6 @@ impl ProxyQueryHandler {
             let id = &view.proxy.id;
             let status = statuses.get(id).unwrap_or_default();
             let rendered = render_gateway(&view);
-            let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 now: Some(clock::now().as_second()),
                 assumes_endpoints: false,
@@ -112,10 +109,9 @@ impl ProxyQueryHandler {
                     .collect(),
                 endpoint_failure: Some(&|service, endpoint| {
                     sidecar_failure(&statuses, endpoint)
-                        .or_else(|| dns.failure(id, service, endpoint))
-                        .or_else(|| traffic_failure(&degraded, id, service, endpoint))
+                        .or_else(|| backends.endpoint_failure(id, service, endpoint))
                 }),
-                route_failure: Some(&|gateway, route| traffic.route_failure(gateway, route)),
+                route_failure: Some(&|gateway, route| backends.rule_failure(gateway, route, None)),
             };
             let mut explanation = explain_observed(&view, &request, &observed);
             explanation.rollout = rollout;
@@ -157,16 +153,14 @@ impl ProxyQueryHandler {
             .map_err(|error| self.not_found(&error))?;
         let endpoint_health = self.endpoint_health.clone();
         let statuses = self.status_table.clone();
-        let degraded = self.degraded_services().await?;
+        let backends = self.engine.status().borrow().backends.clone();
         run_explain(move || {
             let id = &context.view.proxy.id;
-            let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 proxy_failure: proxy_failure(id, &statuses.get(id).unwrap_or_default()),
                 endpoint_failure: Some(&|service, endpoint| {
                     sidecar_failure(&statuses, endpoint)
-                        .or_else(|| dns.failure(id, service, endpoint))
-                        .or_else(|| traffic_failure(&degraded, id, service, endpoint))
+                        .or_else(|| backends.endpoint_failure(id, service, endpoint))
                 }),
                 ..Observations::default()
             };
@@ -175,14 +169,6 @@ impl ProxyQueryHandler {
             explanation
         })
         .await
-    }
-
-    async fn degraded_services(&self) -> Result<Vec<DegradedService>, Problem> {
-        let unhealthy = self.endpoint_health.unhealthy();
-        let degraded = self
-            .engine
-            .query(|index| degraded_services(unhealthy, index).0);
-        degraded.await.ok_or_else(|| Problem::internal(TITLE))
     }
 
     pub(crate) fn not_found(&self, reason: &impl Display) -> Problem {

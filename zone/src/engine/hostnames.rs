@@ -15,16 +15,13 @@ use torii_resource::hostname::specificity;
 use torii_status_proto::status::v1::{AppliedDrain, GatewayHealth, HostnameHealth, HostnameReport};
 
 use super::Engine;
-use crate::health::endpoint_health::{
-    avoids_local_endpoints, fault_scope, is_avoided, traffic_failure,
-};
 
 impl Engine {
     /// Returns the clusters with failover whose local endpoints are all unhealthy.
     pub(super) fn backend_faults(&self) -> BTreeMap<Arc<str>, FaultScope> {
-        let degraded = &self.problems.degraded_services;
+        let backends = &self.problems.backends;
         let mut clusters = BTreeMap::new();
-        if degraded.is_empty() {
+        if backends.services.is_empty() {
             return clusters;
         }
         let mut groups = BTreeSet::new();
@@ -36,7 +33,7 @@ impl Engine {
             {
                 for (name, cluster) in &gateway.clusters {
                     if cluster.can_fail_over()
-                        && let Some(scope) = fault_scope(degraded, gateway, name)
+                        && let Some(scope) = backends.fault_scope(gateway, name)
                     {
                         // Gateways can list different zones. One healthy zone shows that the fault is not shared.
                         let known = clusters.entry(Arc::clone(name)).or_insert(scope);
@@ -69,34 +66,40 @@ impl Engine {
                 group.or_insert_with(|| (gateway, Vec::new())).1.push(id);
             }
         }
-        let degraded = &self.problems.degraded_services;
+        let backends = &self.problems.backends;
         let mut remote_backends = Vec::new();
         let current = groups.into_values().filter_map(|(gateway, proxies)| {
             // A balancer reaches any of the proxies, so the report shows the failures of all.
             let fails = |cluster: &str, endpoint: &ir::Endpoint| {
-                if endpoint.is_failover() && !avoids_local_endpoints(degraded, gateway, cluster) {
+                if endpoint.is_failover() && !backends.avoids_local_endpoints(gateway, cluster) {
                     // The other zone gets no requests, so it is of no use.
                     return true;
                 }
                 gateway.clusters.get(cluster).is_some_and(|cluster| {
                     let mut all = proxies.iter();
                     all.any(|id| {
-                        traffic_failure(degraded, id, &cluster.service, endpoint).is_some()
+                        backends
+                            .endpoint_failure(id, &cluster.service, endpoint)
+                            .is_some()
                     })
                 })
             };
-            let mut hostnames = hostnames(gateway, fails);
-            if !degraded.is_empty() {
+            let rule_failure = |route: &ir::RouteId| {
+                let gateway = gateway.source.as_ref()?.resource.key();
+                backends.rule_failure(&gateway, &route.resource.key(), Some(route.rule))
+            };
+            let mut hostnames = hostnames(gateway, fails, rule_failure);
+            if backends.has_findings() || !backends.rules.is_empty() {
                 note_passing_endpoints(&mut hostnames, gateway, |cluster, endpoint| {
-                    is_avoided(degraded, gateway, cluster, endpoint)
-                        && fault_scope(degraded, gateway, cluster) != Some(FaultScope::AllZones)
+                    backends.is_avoided(gateway, cluster, endpoint)
+                        && backends.fault_scope(gateway, cluster) != Some(FaultScope::AllZones)
                 });
             }
             // Without mTLS or a GlobalTrafficPolicy, no drain changes where requests go.
             if gateway.needs_identity || !hostnames.is_empty() {
-                let mut backends = earlier.remove(proxies[0]).unwrap_or_default();
-                remote_backends.extend(backends.update(gateway, !degraded.is_empty(), fails));
-                tracked.insert(proxies[0].clone(), backends);
+                let mut remote = earlier.remove(proxies[0]).unwrap_or_default();
+                remote_backends.extend(remote.update(gateway, backends.has_findings(), fails));
+                tracked.insert(proxies[0].clone(), remote);
             }
             (!hostnames.is_empty()).then(|| GatewayHealth {
                 proxies: proxies.iter().map(ToString::to_string).collect(),
@@ -144,6 +147,7 @@ impl Engine {
 pub(crate) fn hostnames(
     gateway: &ir::Gateway,
     fails: impl Fn(&str, &ir::Endpoint) -> bool,
+    rule_failure: impl Fn(&ir::RouteId) -> Option<String>,
 ) -> Vec<HostnameHealth> {
     let mut found = Vec::new();
     let mut unrouted = BTreeMap::new();
@@ -169,7 +173,19 @@ pub(crate) fn hostnames(
             }
         }
         for (name, (host, endpoint, condition)) in owners {
-            let answer = endpoint.answer(condition, gateway, &fails);
+            let mut answer = endpoint.answer(condition, gateway, &fails);
+            // An application can pass its checks and answer some requests, while most of a rule's fail.
+            if matches!(answer, HealthAnswer::Healthy)
+                && let Some(reason) = condition
+                    .rules()
+                    .iter()
+                    .find_map(|rule| rule_failure(&rule.route))
+            {
+                answer = HealthAnswer::Unhealthy {
+                    reason,
+                    failover_zones: Vec::new(),
+                };
+            }
             let routes = condition.rules().iter().map(|rule| &rule.route.resource);
             let mut resources: BTreeSet<_> = routes.collect();
             if resources.is_empty() {
@@ -206,7 +222,10 @@ fn note_passing_endpoints(
     gateway: &ir::Gateway,
     withdraws: impl Fn(&str, &ir::Endpoint) -> bool,
 ) {
-    for (health, answered) in reported.iter_mut().zip(hostnames(gateway, withdraws)) {
+    for (health, answered) in reported
+        .iter_mut()
+        .zip(hostnames(gateway, withdraws, |_| None))
+    {
         if health.state == HostnameState::Unhealthy.as_str()
             && answered.state == HostnameState::Healthy.as_str()
         {

@@ -5,6 +5,7 @@
 //! [`ProblemSources::list`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use torii_api_types::status::ProblemCode;
 use torii_index::{PortConflict, ProxyId, ShadowedGateway, UnmatchedReference};
@@ -13,7 +14,7 @@ use torii_resource::kinds::{Mesh, MeshGateway};
 use torii_resource::{Kind as _, ResourceKey};
 use torii_status_proto::status::v1::{Problem, Severity};
 
-use crate::health::endpoint_health::DegradedService;
+use crate::health::endpoint_health::{BackendHealth, DegradedService};
 use crate::problem::problem;
 
 /// Sources of problems other than rendering errors.
@@ -39,10 +40,10 @@ pub(crate) struct ProblemSources {
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
     pub(crate) missing_meshes: Vec<ProxyId>,
-    /// Services with unhealthy endpoints.
-    pub(crate) degraded_services: Vec<DegradedService>,
-    /// Route backends whose endpoints are all unhealthy.
-    pub(crate) failing_backends: Vec<Problem>,
+    /// What the reports of proxies hold against backends and rules.
+    pub(crate) backends: Arc<BackendHealth>,
+    /// The backends of routes that do not work, and the on-demand certificates that Envoy rejects.
+    pub(crate) reported: Vec<Problem>,
 }
 
 impl ProblemSources {
@@ -80,8 +81,8 @@ impl ProblemSources {
             .chain(shadowed)
             .chain(self.unmatched.iter().map(unmatched_reference))
             .chain(self.port_conflicts.iter().map(port_conflict))
-            .chain(self.degraded_services.iter().map(DegradedService::problem))
-            .chain(self.failing_backends.iter().cloned())
+            .chain(self.backends.services.iter().map(DegradedService::problem))
+            .chain(self.reported.iter().cloned())
             .chain(errors.problems())
             .chain(self.bypasses.iter().map(bypass))
             .chain(self.traffic.iter().cloned())

@@ -56,7 +56,7 @@ impl Engine {
         // Publish problems first, so that a reader who sees a proxy at a revision also sees that
         // revision's problems.
         let errors_changed = self.record_results(&results) || errors_cleared;
-        self.track_hostnames(&results, progress.local_revision);
+        self.track_hostnames(&results);
         self.refresh_problems(errors_changed);
         self.publish(results, revision, progress.local_revision);
     }

@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::rollout::RolloutZoneStatus;
+use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
+use torii_ir as ir;
 use torii_resource::Revision;
-use torii_status_proto::status::v1::{HostnameReport, PolicyEffects, Problem, ServedGateway};
+use torii_status_proto::status::v1::{
+    HostnameReport, PolicyEffects, Problem, ServedGateway, Severity,
+};
 use torii_store::{Batch, View};
 
 use super::Engine;
@@ -14,9 +18,10 @@ use super::render::RenderedProxy;
 use crate::engine::problems::{ProblemSources, UnappliedPolicies, WithheldParts};
 use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::{
-    DegradedService, degraded_services, failing_backends, log_degraded_changes,
+    BackendHealth, DegradedService, degraded_services, log_degraded_changes,
 };
 use crate::metrics;
+use crate::problem::problem;
 use crate::storage::replica;
 
 /// The expected proxies and the problems with their configuration.
@@ -28,6 +33,8 @@ pub(crate) struct EngineStatus {
     pub(crate) sidecars: BTreeSet<ProxyId>,
     /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
+    /// What the reports of proxies hold against backends and rules.
+    pub(crate) backends: Arc<BackendHealth>,
     /// The edge policies that have no effect on some listener or route.
     pub(crate) unapplied_policies: UnappliedPolicies,
     /// What is not served because Envoy rejects it.
@@ -82,13 +89,21 @@ impl Engine {
 
     /// Marks the new hostnames of gateways and egresses as unverified. Sidecars are too many to
     /// check, because each can have a cluster for every external service.
-    pub(super) fn track_hostnames(&self, results: &[RenderedProxy], revision: Revision) {
-        let dns = self.endpoint_health.dns();
+    pub(super) fn track_hostnames(&self, results: &[RenderedProxy]) {
         for RenderedProxy { id, rendered, .. } in results {
             if id.is_egress() || self.status.borrow().gateways.contains_key(id) {
                 let previous = self.snapshots.desired(id);
                 let previous = previous.as_ref().map(|desired| &*desired.snapshot);
-                dns.track(id, previous, &rendered.resources, revision);
+                let reports_lookups = self
+                    .snapshots
+                    .features(id)
+                    .is_some_and(|features| features.reports_lookups);
+                self.endpoint_health.track_hostnames(
+                    id,
+                    previous,
+                    &rendered.resources,
+                    reports_lookups,
+                );
             }
         }
     }
@@ -120,6 +135,13 @@ impl Engine {
         for endpoint in &stale {
             self.endpoint_health.remove(endpoint);
         }
+        let backends = BackendHealth {
+            lookups: self
+                .endpoint_health
+                .lookups(|id| self.snapshots.is_connected(id)),
+            services: degraded,
+            rules: self.traffic_health.failing_rules(),
+        };
         let mut ca_errors = self.certificates.ca_errors(&self.store.view());
         // A zone without proxies in a mesh does not need its keys, and may no longer have them.
         ca_errors.retain(|mesh, _| self.index.has_proxies(mesh));
@@ -136,17 +158,18 @@ impl Engine {
             bypasses: self.bypasses_between_gateways(),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
-            failing_backends: self.failing_backends(&degraded),
-            degraded_services: degraded,
+            reported: self.reported_problems(&backends),
+            backends: Arc::new(backends),
         };
         if !errors_changed && sources == self.problems {
             return;
         }
-        log_degraded_changes(&self.problems.degraded_services, &sources.degraded_services);
+        log_degraded_changes(&self.problems.backends.services, &sources.backends.services);
         self.problems = sources;
         metrics::set_unhealthy_endpoints(
             self.problems
-                .degraded_services
+                .backends
+                .services
                 .iter()
                 .map(DegradedService::unhealthy_count)
                 .sum(),
@@ -157,18 +180,20 @@ impl Engine {
         self.status.send_if_modified(|status| {
             let changed = status.problems != problems
                 || status.unapplied_policies != unapplied
-                || status.withheld != withheld;
+                || status.withheld != withheld
+                || status.backends != self.problems.backends;
             if changed {
                 let status = Arc::make_mut(status);
                 (status.problems, status.unapplied_policies) = (problems, unapplied);
                 status.withheld = withheld;
+                status.backends = Arc::clone(&self.problems.backends);
             }
             changed
         });
     }
 
     /// Returns the warnings about the connected gateways that reach what another protects.
-    fn bypasses_between_gateways(&mut self) -> Vec<torii_ir::Diagnostic> {
+    fn bypasses_between_gateways(&mut self) -> Vec<ir::Diagnostic> {
         let status = self.status.borrow();
         let gateways = status
             .gateways
@@ -178,21 +203,38 @@ impl Engine {
         self.bypasses.update(gateways)
     }
 
-    /// Returns a problem for each route backend whose endpoints all fail or have no address.
-    fn failing_backends(&self, degraded: &[DegradedService]) -> Vec<Problem> {
+    /// Returns the problems of the backends and certificates that the connected gateways have reported on.
+    fn reported_problems(&self, backends: &BackendHealth) -> Vec<Problem> {
         let status = self.status.borrow();
         let gateways = status
             .gateways
             .keys()
             .filter(|id| self.snapshots.is_connected(id))
             .filter_map(|id| Some((id, self.groups.gateway(&self.index.view(id)?.group)?)));
-        let mut problems = self
-            .endpoint_health
-            .dns()
-            .findings()
-            .problems(gateways.clone());
-        if !degraded.is_empty() {
-            problems.extend(failing_backends(degraded, gateways));
+        let mut problems = backends.problems(gateways.clone());
+        for (id, gateway) in gateways {
+            for name in self.endpoint_health.rejected_certificates(id) {
+                if let Some(ir::Secret { source, .. }) = gateway
+                    .on_demand_certificates
+                    .get(name.as_str())
+                    .map(|secret| &**secret)
+                {
+                    let reason = format!(
+                        "Envoy rejects the certificate for {name}: replace it. The log of `torii dp run` has Envoy's reason"
+                    );
+                    let code = ProblemCode::ConfigurationRejected;
+                    problems.push(Problem {
+                        proxy: id.to_string(),
+                        ..problem(
+                            code,
+                            &source.resource.key(),
+                            Severity::Error,
+                            &source.field,
+                            reason,
+                        )
+                    });
+                }
+            }
         }
         problems
     }

@@ -1,20 +1,18 @@
-//! Endpoint health, derived from Envoy's load reports and shown by `torii status` and
-//! `torii explain`.
+//! The health of backends, from the reports of agents and from the load reports of `kuma-dp`.
 
-mod backend;
 mod dns;
 mod endpoint;
 mod explain;
 mod lrs;
 mod service;
 mod tracker;
+mod verdict;
 
-pub(crate) use backend::{avoids_local_endpoints, failing_backends, fault_scope, is_avoided};
-pub(crate) use dns::DnsChecker;
-pub(crate) use explain::{add_backend_health, add_health, add_outbound_health, traffic_failure};
-pub(crate) use lrs::LrsService;
+pub(crate) use explain::{add_backend_health, add_health, add_outbound_health};
+pub(crate) use lrs::{LrsService, ReportGuard};
 pub(crate) use service::{DegradedService, degraded_services, log_degraded_changes};
 pub(crate) use tracker::EndpointHealthTracker;
+pub(crate) use verdict::{BackendHealth, FailingRules};
 
 #[cfg(test)]
 mod tests;

@@ -100,7 +100,11 @@ impl Components {
             .add_service(HealthDiscoveryServiceServer::new(hds));
         let limits = ProxyRateLimitService::server(admission.clone(), kds_client.traffic.clone());
         let streams = streams.add_service(limits);
-        let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
+        let traffic = ProxyTrafficService::server(
+            admission.clone(),
+            kds_client.traffic,
+            self.endpoint_health.clone(),
+        );
         let streams = streams.add_service(traffic);
         let tokens = ProxyTokenService::server(admission.clone());
         let streams = streams.add_service(tokens);

@@ -15,7 +15,8 @@ use torii_status_proto::status::v1::{Problem, Severity};
 use torii_status_proto::traffic::v1::{FailureCause, ProxySeries};
 
 use super::causes::describe;
-use super::window::{FailureWindow, RETENTION_SECONDS, RequestResults};
+use super::window::{FailureWindow, IDLE_SECONDS, RETENTION_SECONDS, RequestResults};
+use crate::health::endpoint_health::FailingRules;
 use crate::problem::problem;
 
 /// Time after a change during which reports can have requests that ended before it.
@@ -33,6 +34,19 @@ pub(super) struct FailureDetector {
     resources: BTreeMap<ResourceKey, BTreeMap<ResourceKey, BTreeMap<Finding, Failures>>>,
     /// When resources with recent failures were changed.
     changed_at: BTreeMap<ResourceKey, u64>,
+    /// The rules and gateways that failed until they were changed, by their resource.
+    unverified: BTreeMap<ResourceKey, BTreeMap<Option<usize>, Unverified>>,
+}
+
+/// A rule or gateway that failed before a change, and has not shown since whether it works.
+#[derive(Debug)]
+struct Unverified {
+    /// The key in the zone's store.
+    stored: ResourceKey,
+    field: String,
+    proxy: ProxyId,
+    /// The time of the change or of the last failure.
+    failed_at: u64,
 }
 
 /// What can be wrong with a route or gateway, the most serious first.
@@ -133,9 +147,16 @@ impl FailureDetector {
                 sums.entry((key.clone(), finding)).or_default().add(results);
             };
             add(&whole, Finding::Most(None), &results);
+            let has_failures = series.failures.values().any(|count| *count > 0);
+            if has_failures {
+                keep_unverified(&mut self.unverified, &whole, None, now);
+            }
             // A TCP or TLS route has one rule.
             let rule = RouteName::parse(&series.route).rule.parse().unwrap_or(0);
             for route in &routes {
+                if has_failures {
+                    keep_unverified(&mut self.unverified, route, Some(rule), now);
+                }
                 add(route, Finding::Most(Some(rule)), &results);
                 add(route, Finding::Some(rule), &results);
                 for (address, of_endpoint) in endpoint_results(series, &results) {
@@ -144,6 +165,12 @@ impl FailureDetector {
             }
         }
         for ((key, finding), results) in sums {
+            if let Finding::Most(rule) = finding
+                && results.succeeded > results.failed()
+                && let Some(rules) = self.unverified.get_mut(&key)
+            {
+                rules.remove(&rule);
+            }
             let has_failures = results.failed() > 0;
             if !has_failures && !self.resources.contains_key(&key) {
                 continue;
@@ -177,12 +204,32 @@ impl FailureDetector {
     }
 
     /// Drops the counts of a resource that was changed or deleted, and those of the gateways that
-    /// include its failures.
-    pub(super) fn record_change(&mut self, now: u64, key: &ResourceKey) {
+    /// include its failures. If it still `exists`, what has failed is unverified.
+    pub(super) fn record_change(&mut self, now: u64, key: &ResourceKey, exists: bool) {
         let key = original_key(key);
+        if !exists {
+            self.unverified.remove(&key);
+        }
         let Some(gateways) = self.resources.remove(&key) else {
             return;
         };
+        for (finding, failures) in gateways.values().flatten() {
+            if let Finding::Most(rule) = finding
+                && exists
+                && failures.window.cause().is_some()
+            {
+                let unverified = Unverified {
+                    stored: failures.stored.clone(),
+                    field: failures.field.clone(),
+                    proxy: failures.proxy.0.clone(),
+                    failed_at: now,
+                };
+                self.unverified
+                    .entry(key.clone())
+                    .or_default()
+                    .insert(*rule, unverified);
+            }
+        }
         for gateway in gateways.keys() {
             self.resources.remove(&original_key(gateway));
         }
@@ -200,17 +247,42 @@ impl FailureDetector {
             });
             !gateways.is_empty()
         });
+        // Without requests, the error would have ended too.
+        self.unverified.retain(|key, rules| {
+            let findings = self
+                .resources
+                .get(key)
+                .into_iter()
+                .flat_map(BTreeMap::values)
+                .flatten();
+            for (finding, failures) in findings {
+                if let Finding::Most(rule) = finding
+                    && failures.window.cause().is_some()
+                {
+                    rules.remove(rule);
+                }
+            }
+            rules.retain(|_, unverified| now - unverified.failed_at < IDLE_SECONDS);
+            !rules.is_empty()
+        });
     }
 
-    /// Returns the reason of the error of a route's first failing rule on a gateway. Both keys are those in the store.
-    pub(super) fn reason(&self, gateway: &ResourceKey, route: &ResourceKey) -> Option<String> {
-        let findings = self.resources.get(&original_key(route))?.get(gateway)?;
-        findings
-            .iter()
-            .filter(|(finding, failures)| {
-                matches!(finding, Finding::Most(_)) && failures.stored == *route
-            })
-            .find_map(|(finding, failures)| failures.reason(finding))
+    /// Returns the rules of which most requests fail.
+    pub(super) fn failing_rules(&self) -> FailingRules {
+        let mut rules = FailingRules::new();
+        for (gateway, findings) in self.resources.values().flatten() {
+            for (finding, failures) in findings {
+                if let Finding::Most(Some(rule)) = finding
+                    && let Some(reason) = failures.reason(finding)
+                {
+                    rules
+                        .entry((gateway.clone(), failures.stored.clone()))
+                        .or_default()
+                        .insert(*rule, reason);
+                }
+            }
+        }
+        rules
     }
 
     /// Returns an error for each failing gateway and rule, and warnings for the routes that have none.
@@ -235,7 +307,38 @@ impl FailureDetector {
                 });
             }
         }
+        let reason = "most requests failed before the last change; waiting for one that succeeds";
+        for Unverified {
+            stored,
+            field,
+            proxy,
+            ..
+        } in self.unverified.values().flat_map(BTreeMap::values)
+        {
+            problems.push(Problem {
+                proxy: proxy.to_string(),
+                ..problem(
+                    ProblemCode::RequestsUnverified,
+                    stored,
+                    Severity::Warning,
+                    field,
+                    reason,
+                )
+            });
+        }
         problems
+    }
+}
+
+/// Notes a failure, even one that is too soon after a change to count. Constant edits then hide nothing.
+fn keep_unverified(
+    all: &mut BTreeMap<ResourceKey, BTreeMap<Option<usize>, Unverified>>,
+    key: &ResourceKey,
+    rule: Option<usize>,
+    now: u64,
+) {
+    if let Some(unverified) = all.get_mut(key).and_then(|rules| rules.get_mut(&rule)) {
+        unverified.failed_at = now;
     }
 }
 

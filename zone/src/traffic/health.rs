@@ -20,6 +20,7 @@ use super::failures::FailureDetector;
 use super::reporters::Reporters;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::engine::{EngineHandle, EngineStatus};
+use crate::health::endpoint_health::{EndpointHealthTracker, FailingRules};
 use crate::problem::problem;
 use crate::proxies::admin_stream::CLOCK_INTERVAL;
 
@@ -111,20 +112,18 @@ impl TrafficHealth {
         };
     }
 
-    /// Returns the reason of a route's `RequestsFailing` problem on a gateway, if it has one.
-    pub(crate) fn route_failure(
-        &self,
-        gateway: &ResourceKey,
-        route: &ResourceKey,
-    ) -> Option<String> {
-        self.lock().failures.reason(gateway, route)
+    /// Returns the rules that have the error `RequestsFailing`.
+    pub(crate) fn failing_rules(&self) -> FailingRules {
+        self.lock().failures.failing_rules()
     }
 
     /// Drops the counts of resources that were deleted or whose spec changed.
     pub(crate) fn record_changes(&self, changes: &[ResourceChange]) {
         let state = &mut *self.lock();
         for change in changes.iter().filter(|change| changes_spec(change)) {
-            state.failures.record_change(state.now, &change.key);
+            state
+                .failures
+                .record_change(state.now, &change.key, change.after.is_some());
             state.missing_keys.remove(&change.key);
             if change.after.is_none() {
                 state.activity.remove(&change.key);
@@ -186,7 +185,12 @@ impl TrafficHealth {
     }
 
     /// Evaluates the reports every second, and tells the engine of changes. Never returns.
-    pub(crate) async fn run(self, engine: EngineHandle, snapshots: SnapshotCache) {
+    pub(crate) async fn run(
+        self,
+        engine: EngineHandle,
+        snapshots: SnapshotCache,
+        endpoints: EndpointHealthTracker,
+    ) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut published = Vec::new();
@@ -207,7 +211,7 @@ impl TrafficHealth {
                 is_counted.then_some(stream)
             });
             let problems = self.problems();
-            if problems != published {
+            if problems != published || endpoints.has_overdue_lookup() {
                 published = problems;
                 engine.refresh_problems();
             }

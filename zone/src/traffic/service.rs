@@ -1,4 +1,4 @@
-//! The gRPC service on which the agents of gateways report their traffic.
+//! The gRPC service on which the agents of gateways report their traffic, and all agents their state.
 
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
@@ -14,6 +14,7 @@ use super::TrafficCounters;
 use super::report::{ServedNames, check_counts, is_recent};
 use super::table::CountedGateway;
 use crate::engine::EngineHandle;
+use crate::health::endpoint_health::{EndpointHealthTracker, ReportGuard};
 use crate::proxies::admin_stream::decode_node;
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
@@ -28,6 +29,7 @@ const MAX_SAMPLE_AGE_MS: u64 = 60_000;
 pub(crate) struct ProxyTrafficService {
     admission: ProxyAdmission,
     counters: TrafficCounters,
+    endpoints: EndpointHealthTracker,
 }
 
 impl ProxyTrafficService {
@@ -35,10 +37,12 @@ impl ProxyTrafficService {
     pub(crate) fn server(
         admission: ProxyAdmission,
         counters: TrafficCounters,
+        endpoints: EndpointHealthTracker,
     ) -> ProxyTrafficServer<Self> {
         let service = Self {
             admission,
             counters,
+            endpoints,
         };
         ProxyTrafficServer::new(service).max_decoding_message_size(MAX_REPORT_BYTES)
     }
@@ -51,14 +55,32 @@ impl ProxyTrafficService {
         let id = stream.id().clone();
         let mut gateway = gateway_of(&self.admission.engine, &id).await;
         let mut served = ServedNames::default();
-        self.refresh(&mut served, &id).await;
+        if gateway.is_some() {
+            self.refresh(&mut served, &id).await;
+        }
         let health = &self.admission.engine.traffic_health;
-        while acks.send(Ok(TrafficAck {})).await.is_ok() {
+        let mut guard = Some(ReportGuard::open(
+            &self.endpoints,
+            &id,
+            &self.admission.engine,
+        ));
+        let ack = TrafficAck {
+            load_interval_seconds: self.endpoints.interval().as_secs().max(1),
+        };
+        while acks.send(Ok(ack)).await.is_ok() {
             // A proxy deregisters before it drains. Its requests still count for its last gateway.
             let Some(received) = stream.next_even_if_deleted().await.transpose() else {
                 break;
             };
             let mut report = received.inspect_err(|_| health.record_report(&id, false))?;
+            if let Some(state) = report.state.take() {
+                if state.is_stopping {
+                    guard = None;
+                } else if let Some(guard) = &guard {
+                    guard.record(state)?;
+                }
+                continue;
+            }
             let checked = check_counts(&report);
             health.record_report(&id, checked.is_ok());
             checked.map_err(Status::invalid_argument)?;

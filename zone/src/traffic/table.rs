@@ -271,6 +271,7 @@ mod tests {
             ..ProxySeries::default()
         }];
         let report = ProxyTrafficReport {
+            state: None,
             node: Vec::new(),
             overloaded: false,
             has_unknown_key: false,

@@ -17,7 +17,7 @@ const MIN_RECOVERY_SECONDS: u64 = 5;
 /// Time without a failure after which a single success ends a problem.
 const QUIET_SECONDS: u64 = 10;
 /// Time without a request that ends a problem, unless such pauses are usual for the route.
-const IDLE_SECONDS: u64 = 20;
+pub(super) const IDLE_SECONDS: u64 = 20;
 /// Time without a failure after which all counts are dropped.
 pub(super) const RETENTION_SECONDS: u64 = 120;
 /// Number of seconds with requests that are kept.

@@ -118,7 +118,7 @@ problem_codes! {
         NoEndpoints,
         /// No zone is known to answer the health checks of a hostname with 200.
         NoHealthyZone,
-        /// The hostnames of a backend do not resolve on a proxy.
+        /// A hostname of a backend does not resolve on a proxy.
         BackendUnresolved,
         /// A proxy has yet to show whether the hostnames of a backend resolve.
         BackendUnverified,
@@ -130,6 +130,8 @@ problem_codes! {
         EndpointsFailing,
         /// Most requests of a route or gateway fail.
         RequestsFailing,
+/// A route or gateway whose requests failed has changed, and none has succeeded since.
+RequestsUnverified,
         /// A gateway that had steady traffic gets no requests.
         TrafficStopped,
         /// Envoy's overload manager refuses the requests of a gateway.

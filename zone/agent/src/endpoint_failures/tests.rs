@@ -1,5 +1,3 @@
-use torii_proto::envoy::config::endpoint::v3::ClusterStats;
-
 use super::*;
 
 /// Builds a `/clusters` response. Each host is (last octet, failed connections, health check
@@ -36,7 +34,7 @@ fn take_report(counts: &mut FailureCounts) -> Vec<(u8, u64, bool)> {
         (last, stats.connect_failures, stats.failed_health_check)
     });
     let entries = stats.collect();
-    counts.supplement();
+    counts.supplement(&mut LoadReport::default());
     entries
 }
 
@@ -126,16 +124,7 @@ fn new_cluster_failures_are_skipped_when_successes_are_unreported() {
         first.stats.push(HostCounter { name, value });
         page
     };
-    let report_of = |cluster: &str| {
-        let report = LoadStatsRequest {
-            cluster_stats: vec![ClusterStats {
-                cluster_name: cluster.to_owned(),
-                ..ClusterStats::default()
-            }],
-            ..LoadStatsRequest::default()
-        };
-        reported_clusters(&report.encode_to_vec())
-    };
+    let report_of = |cluster: &str| BTreeSet::from([cluster.to_owned()]);
     let mut counts = FailureCounts::default();
     counts.record_clusters(&page(6), &report_of("older"));
     assert_eq!(take_report(&mut counts), [(2, 6, false)]);

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::{Ready, ready};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
@@ -191,11 +190,13 @@ impl SecretStream {
             subscription.is_loaded |= !request.response_nonce.is_empty();
             return false;
         };
-        if !subscription
-            .certificate
-            .borrow()
-            .is_rejected
-            .swap(true, Ordering::Relaxed)
+        let name = on_demand_certificate(self.port, &self.server_name.to_ascii_lowercase());
+        // Any client can cause another rejection, so only the first is logged.
+        if self
+            .service
+            .certificates
+            .rejected
+            .send_if_modified(|rejected| rejected.insert(name))
         {
             let error = untrusted_message(&status.message);
             tracing::warn!(port = self.port, hostname = self.server_name, %error, "Envoy rejected a certificate");

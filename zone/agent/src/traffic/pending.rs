@@ -4,8 +4,6 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use tokio::sync::Notify;
-
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
 use torii_status_proto::traffic::v1::{FailedRequest, ProxySeries, ProxyTrafficReport};
 
@@ -24,7 +22,6 @@ const MAX_FAILED_OF_SERIES: usize = 25;
 #[derive(Debug, Default)]
 pub(super) struct PendingTraffic {
     batch: Mutex<Option<TrafficBatch>>,
-    started: Notify,
 }
 
 #[derive(Debug)]
@@ -54,8 +51,7 @@ impl std::fmt::Debug for PendingSeries {
 }
 
 impl PendingTraffic {
-    fn start_batch(&self) -> TrafficBatch {
-        self.started.notify_one();
+    fn start_batch() -> TrafficBatch {
         TrafficBatch {
             since: Instant::now(),
             series: HashMap::new(),
@@ -68,7 +64,7 @@ impl PendingTraffic {
     pub(super) fn count_connection(&self, entry: &HostEntry<'_>) {
         let mut batch = self.lock();
         batch
-            .get_or_insert_with(|| self.start_batch())
+            .get_or_insert_with(Self::start_batch)
             .hosts
             .count(entry);
     }
@@ -81,7 +77,7 @@ impl PendingTraffic {
             endpoints,
             failed,
             ..
-        } = batch.get_or_insert_with(|| self.start_batch());
+        } = batch.get_or_insert_with(Self::start_batch);
         if let Some(by_host) = HostEntry::of_request(entry) {
             hosts.count(&by_host);
         }
@@ -128,11 +124,6 @@ impl PendingTraffic {
         add_to(series.entry(key).or_default());
     }
 
-    /// Returns once the first request has been counted.
-    pub(super) async fn wait_for_request(&self) {
-        self.started.notified().await;
-    }
-
     /// Removes and returns the counts, unless there are none.
     pub(super) fn take(&self) -> Option<ProxyTrafficReport> {
         let batch = self.lock().take()?;
@@ -151,6 +142,7 @@ impl PendingTraffic {
             has_unknown_key,
             node: Vec::new(),
             overloaded: false,
+            state: None,
             series: series.collect(),
             hosts: batch.hosts.into_series(),
             age_ms: u64::try_from(batch.since.elapsed().as_millis()).unwrap_or(u64::MAX),

@@ -1,8 +1,7 @@
 //! The certificates that Envoy loads on demand. They stay in memory, so that a handshake depends on
 //! neither the zone nor the disk.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
@@ -18,13 +17,15 @@ pub(crate) struct Certificate {
     pub(crate) version: String,
     /// An encoded Envoy `Secret`, with the private key.
     pub(crate) secret: Vec<u8>,
-    /// Whether Envoy's rejection has been logged. Any client can cause another one.
-    pub(crate) is_rejected: AtomicBool,
 }
 
 /// The certificates, by [resource name](torii_ir::name::on_demand_certificate).
 #[derive(Default)]
-pub(crate) struct Certificates(Mutex<BTreeMap<String, watch::Sender<Certificate>>>);
+pub(crate) struct Certificates {
+    all: Mutex<BTreeMap<String, watch::Sender<Certificate>>>,
+    /// The names of those whose current version Envoy has rejected.
+    pub(crate) rejected: watch::Sender<BTreeSet<String>>,
+}
 
 impl std::fmt::Debug for Certificates {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -60,6 +61,8 @@ impl Certificates {
         }
         for name in &response.removed_resources {
             self.lock().remove(name);
+            self.rejected
+                .send_if_modified(|rejected| rejected.remove(name));
         }
         for resource in &response.resources {
             self.insert(resource);
@@ -80,8 +83,9 @@ impl Certificates {
         let certificate = Certificate {
             version: resource.version.clone(),
             secret: body.value.clone(),
-            is_rejected: AtomicBool::new(false),
         };
+        self.rejected
+            .send_if_modified(|rejected| rejected.remove(&resource.name));
         let mut certificates = self.lock();
         if let Some(current) = certificates.get(&resource.name) {
             current.send_replace(certificate);
@@ -92,6 +96,6 @@ impl Certificates {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, watch::Sender<Certificate>>> {
         // Nothing that runs under the lock panics.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

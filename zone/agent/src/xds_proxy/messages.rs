@@ -12,7 +12,7 @@ use prost::Message;
 use tonic::body::Body;
 
 /// Length of a gRPC message prefix: the compression flag and the message length.
-pub(super) const PREFIX_LEN: usize = 5;
+const PREFIX_LEN: usize = 5;
 
 /// The bytes of a stream that are not part of a complete message yet.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ impl MessageBuffer {
 }
 
 /// Returns the length of the message at the start of `buffer`, including its prefix.
-pub(super) fn message_length(buffer: &[u8]) -> Option<usize> {
+fn message_length(buffer: &[u8]) -> Option<usize> {
     let length = buffer.get(1..PREFIX_LEN)?.try_into().ok()?;
     usize::try_from(u32::from_be_bytes(length))
         .ok()

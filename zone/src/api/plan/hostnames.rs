@@ -77,7 +77,7 @@ fn endpoint(gateway: &ir::Gateway) -> Option<&ir::HealthEndpoint> {
 
 fn worst_by_hostname(gateway: &ir::Gateway) -> BTreeMap<String, HostnameInZone> {
     let mut table = BTreeMap::<String, HostnameInZone>::new();
-    for health in hostnames(gateway, |_, _| false) {
+    for health in hostnames(gateway, |_, _| false, |_| None) {
         let entry = HostnameInZone::from_report(&health, &gateway.zone);
         if table
             .get(&health.hostname)

@@ -1,262 +1,294 @@
-//! Tracks whether the hostnames of backends resolve on each gateway and egress (decision 008).
+//! Compares the hostnames that gateways and egresses were sent with the lookups that they report. Pure.
 //!
-//! Envoy ACKs a cluster whose lookup failed, and load reports list only addresses. A hostname is
-//! therefore unverified from before its cluster is sent until Envoy's admin API shows the result.
-
-mod checker;
-mod findings;
+//! Envoy ACKs a cluster whose lookup failed. A hostname is therefore unverified from before its cluster is
+//! sent until the agent reports the result (decision 008).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
+use torii_ir::Endpoint;
 use torii_ir::name::{
-    COLLECTOR_PREFIX, LOG_COLLECTOR_PREFIX, MESH_TRACE_PREFIX, METRICS_PREFIX, trim_trailing_dot,
+    COLLECTOR_PREFIX, LOG_COLLECTOR_PREFIX, MESH_TRACE_PREFIX, METRICS_PREFIX, service_of_cluster,
 };
 use torii_proto::envoy::config::cluster::v3::Cluster;
-use torii_proto::envoy::config::core::v3::address::Address;
-use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
-use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-use torii_resource::Revision;
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot, endpoint_hostname};
+use torii_resource::Kind as _;
+use torii_resource::kinds::ZoneEgress;
+use torii_status_proto::traffic::v1::LookupState;
+use torii_translate::upstream::name::in_zone_proxy;
 
-pub(crate) use checker::DnsChecker;
-
-/// How long a lookup keeps its state without conclusive evidence.
+/// Time for the result of a lookup.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The hostnames of one cluster.
-type Hostnames = Vec<String>;
-
-/// What is known about a lookup, from best to worst.
+/// Why a hostname is not known to resolve, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Resolution {
-    /// At least one hostname has an address.
-    Resolved,
-    /// Envoy's admin API is not available, or Envoy rejected the cluster.
-    Unknown,
+pub(super) enum Resolution {
+    /// Its earlier addresses are in use.
+    Stale,
     Unverified,
     Unresolved,
 }
 
-/// The hostnames of a cluster, and whether they resolve.
-#[derive(Clone, Debug)]
-struct Lookup {
-    hostnames: Hostnames,
-    /// The local revision that gave the cluster these hostnames.
-    revision: Revision,
-    resolution: Resolution,
-    /// When `resolution` was last set.
-    updated_at: Instant,
-}
-
-/// What Envoy's admin API shows about a cluster.
-#[derive(Clone, Copy, Debug)]
-enum Evidence<'a> {
-    /// The proxy's agent does not offer the admin API.
-    Unsupported,
-    /// The request failed.
-    Unavailable,
-    /// The cluster is not active.
-    Missing,
-    /// The hostname of each address that the cluster has.
-    Hosts(&'a [String]),
+/// A hostname that is not known to resolve on a proxy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Lookup {
+    pub(super) resolution: Resolution,
+    hostname: String,
+    proxy: ProxyId,
 }
 
 impl Lookup {
-    /// Returns what the evidence proves, if anything. Until Envoy has answered `self.revision`,
-    /// the evidence may be about the previous version of the cluster.
-    fn evaluate(
-        &self,
-        evidence: Evidence<'_>,
-        is_answered: bool,
-        now: Instant,
-    ) -> Option<Resolution> {
-        let is_late = now >= self.updated_at + EVIDENCE_TIMEOUT;
-        let is_own = |host: &String| {
-            self.hostnames
-                .iter()
-                .any(|name| trim_trailing_dot(name) == trim_trailing_dot(host))
-        };
-        match evidence {
-            Evidence::Unsupported => Some(Resolution::Unknown),
-            Evidence::Unavailable => is_late.then_some(Resolution::Unknown),
-            Evidence::Missing if is_answered => is_late.then_some(Resolution::Unknown),
-            Evidence::Hosts(hosts) if hosts.iter().any(is_own) => Some(Resolution::Resolved),
-            Evidence::Hosts([]) if is_answered => Some(Resolution::Unresolved),
-            Evidence::Hosts(_) if is_answered => is_late.then_some(Resolution::Unknown),
-            Evidence::Missing | Evidence::Hosts(_) => is_late.then_some(Resolution::Unresolved),
+    pub(super) fn describe(&self) -> (ProblemCode, String) {
+        let Self {
+            hostname, proxy, ..
+        } = self;
+        match self.resolution {
+            Resolution::Stale => (
+                ProblemCode::BackendUnresolved,
+                format!(
+                    "{hostname} no longer resolves on {proxy}, which keeps its last addresses: check the proxy's DNS server"
+                ),
+            ),
+            Resolution::Unverified => (
+                ProblemCode::BackendUnverified,
+                format!("waiting for {proxy} to resolve {hostname}"),
+            ),
+            Resolution::Unresolved => (
+                ProblemCode::BackendUnresolved,
+                format!(
+                    "{hostname} does not resolve on {proxy}: correct the address, or check the proxy's DNS server"
+                ),
+            ),
         }
     }
 }
 
+/// The clusters with hostnames that one proxy was sent.
 #[derive(Debug, Default)]
-struct ProxyLookups {
-    by_cluster: BTreeMap<Arc<str>, Lookup>,
-    /// Notified when a lookup is added.
-    added: Arc<Notify>,
+pub(super) struct NamedClusters(BTreeMap<Arc<str>, NamedCluster>);
+
+#[derive(Debug)]
+struct NamedCluster {
+    hostnames: Vec<String>,
+    /// Whether it also has endpoints that need no lookup.
+    has_addresses: bool,
+    /// When the results are overdue. `None` if the proxy reports none.
+    due: Option<Instant>,
 }
 
-#[derive(Debug, Default)]
-struct State {
-    /// Only the task that checks a proxy removes its entry, so each entry has one task.
-    proxies: BTreeMap<ProxyId, ProxyLookups>,
-    /// The proxies whose task has yet to start.
-    unchecked: BTreeSet<ProxyId>,
-}
-
-/// The lookups of all proxies. Clones share the same state.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DnsTracker {
-    state: Arc<Mutex<State>>,
-    proxy_added: Arc<Notify>,
-}
-
-impl DnsTracker {
-    /// Records a snapshot of the local `revision` before it is published. `previous` is `None` for
-    /// a proxy that has just connected.
-    pub(crate) fn track(
-        &self,
-        id: &ProxyId,
+impl NamedClusters {
+    /// Records a snapshot before it is published. `previous` is `None` for a proxy that has just connected.
+    pub(super) fn track(
+        &mut self,
         previous: Option<&XdsSnapshot>,
         snapshot: &XdsSnapshot,
-        revision: Revision,
+        reports_lookups: bool,
     ) {
+        if previous.is_none() {
+            self.0.clear();
+        }
         let empty = XdsSnapshot::new();
-        let mut added = Vec::new();
-        let mut removed = Vec::new();
+        let due = reports_lookups.then(|| Instant::now() + EVIDENCE_TIMEOUT);
         for name in snapshot.changed_since(TypeUrl::Cluster, previous.unwrap_or(&empty)) {
             match snapshot
                 .get(TypeUrl::Cluster, name)
-                .and_then(|cluster| hostnames(cluster))
+                .and_then(|cluster| NamedCluster::new(cluster, due))
             {
-                Some(hostnames) => added.push((name, hostnames)),
-                None => removed.push(name),
-            }
+                Some(cluster) => self.0.insert(Arc::clone(name), cluster),
+                None => self.0.remove(name),
+            };
         }
-        let mut state = self.lock();
-        if !state.proxies.contains_key(id) {
-            if added.is_empty() {
-                return;
-            }
-            state.unchecked.insert(id.clone());
-            self.proxy_added.notify_one();
-        }
-        let proxy = state.proxies.entry(id.clone()).or_default();
-        if previous.is_none() {
-            proxy.by_cluster.clear();
-        }
-        if !added.is_empty() {
-            // A policy can change or rename a cluster without changing its hostnames.
-            let known: BTreeMap<_, _> = proxy
-                .by_cluster
-                .values()
-                .map(|lookup| (&lookup.hostnames, lookup))
-                .collect();
-            let lookups: Vec<_> = added
-                .into_iter()
-                .map(|(name, hostnames)| {
-                    let resolution = known
-                        .get(&hostnames)
-                        .map_or(Resolution::Unverified, |known| known.resolution);
-                    (
-                        Arc::clone(name),
-                        Lookup {
-                            hostnames,
-                            revision,
-                            resolution,
-                            updated_at: Instant::now(),
-                        },
-                    )
-                })
-                .collect();
-            proxy.by_cluster.extend(lookups);
-            proxy.added.notify_one();
-        }
-        for name in removed {
-            proxy.by_cluster.remove(name);
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // The state is consistent after every statement, so poisoning can be ignored.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Returns the hostnames of a backend's cluster, unless it has endpoints that need no lookup.
-fn hostnames(resource: &XdsResource) -> Option<Hostnames> {
-    let telemetry = [
-        COLLECTOR_PREFIX,
-        LOG_COLLECTOR_PREFIX,
-        MESH_TRACE_PREFIX,
-        METRICS_PREFIX,
-    ];
-    if telemetry
-        .into_iter()
-        .any(|prefix| resource.name.starts_with(prefix))
-    {
-        return None;
+impl NamedCluster {
+    /// Returns `None` if the cluster is no backend's, or has no hostname.
+    fn new(resource: &XdsResource, due: Option<Instant>) -> Option<Self> {
+        let telemetry = [
+            COLLECTOR_PREFIX,
+            LOG_COLLECTOR_PREFIX,
+            MESH_TRACE_PREFIX,
+            METRICS_PREFIX,
+        ];
+        if telemetry
+            .into_iter()
+            .any(|prefix| resource.name.starts_with(prefix))
+        {
+            return None;
+        }
+        let assignment = Cluster::decode(resource.body.clone())
+            .ok()?
+            .load_assignment?;
+        let mut cluster = Self {
+            hostnames: Vec::new(),
+            has_addresses: false,
+            due,
+        };
+        for endpoint in assignment
+            .endpoints
+            .iter()
+            .flat_map(|locality| &locality.lb_endpoints)
+        {
+            match endpoint_hostname(endpoint) {
+                Some(hostname) => cluster.hostnames.push(hostname.to_owned()),
+                None => cluster.has_addresses = true,
+            }
+        }
+        (!cluster.hostnames.is_empty()).then_some(cluster)
     }
-    let assignment = Cluster::decode(resource.body.clone())
-        .ok()?
-        .load_assignment?;
-    let endpoints = assignment
-        .endpoints
-        .into_iter()
-        .flat_map(|locality| locality.lb_endpoints);
-    let hosts = endpoints.map(|endpoint| {
-        let Some(HostIdentifier::Endpoint(endpoint)) = endpoint.host_identifier else {
-            return None;
-        };
-        let Some(Address::SocketAddress(socket)) = endpoint.address?.address else {
-            return None;
-        };
-        socket
-            .address
-            .parse::<IpAddr>()
-            .is_err()
-            .then_some(socket.address)
-    });
-    hosts
-        .collect::<Option<Hostnames>>()
-        .filter(|hosts| !hosts.is_empty())
+}
+
+/// The lookups that are not known to succeed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DnsFindings {
+    /// By hostname for a gateway. By service for an egress, whose clients have no hostname.
+    pub(super) proxies: BTreeMap<ProxyId, BTreeMap<String, Lookup>>,
+    /// The proxies that say nothing about some hostname.
+    pub(super) unknown: BTreeSet<ProxyId>,
+}
+
+impl DnsFindings {
+    /// Adds those of one proxy. Returns when the next changes by time alone.
+    pub(super) fn add(
+        &mut self,
+        proxy: &ProxyId,
+        clusters: &NamedClusters,
+        reported: impl Fn(&str) -> Option<LookupState>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let mut deadlines = BTreeSet::new();
+        for (name, cluster) in &clusters.0 {
+            let mut found = Vec::new();
+            for hostname in &cluster.hostnames {
+                let resolution = match (reported(hostname), cluster.due) {
+                    (Some(LookupState::Resolved), _) => continue,
+                    (Some(LookupState::Stale), _) => Resolution::Stale,
+                    (None | Some(LookupState::Pending), Some(due)) if now < due => {
+                        deadlines.insert(due);
+                        Resolution::Unverified
+                    }
+                    (Some(_), _) => Resolution::Unresolved,
+                    (None, _) => {
+                        self.unknown.insert(proxy.clone());
+                        continue;
+                    }
+                };
+                found.push(Lookup {
+                    resolution,
+                    hostname: hostname.clone(),
+                    proxy: proxy.clone(),
+                });
+            }
+            if !proxy.is_egress() {
+                for lookup in found {
+                    self.insert(lookup.hostname.clone(), lookup);
+                }
+            } else if found.len() == cluster.hostnames.len()
+                && !cluster.has_addresses
+                && let Some(best) = found.into_iter().min_by_key(|lookup| lookup.resolution)
+            {
+                self.insert(service_of_cluster(name).to_owned(), best);
+            }
+        }
+        deadlines.pop_first()
+    }
+
+    fn insert(&mut self, key: String, lookup: Lookup) {
+        let found = self.proxies.entry(lookup.proxy.clone()).or_default();
+        if found
+            .get(&key)
+            .is_none_or(|other| other.resolution < lookup.resolution)
+        {
+            found.insert(key, lookup);
+        }
+    }
+
+    /// Returns the lookup that `proxy` needs for an endpoint of `service`, unless that succeeds.
+    pub(super) fn find(
+        &self,
+        proxy: &ProxyId,
+        service: &str,
+        endpoint: &Endpoint,
+    ) -> Option<&Lookup> {
+        if is_egress(endpoint) {
+            let found = self
+                .proxies
+                .get(&ProxyId::egress(&endpoint.source.resource.name))?;
+            let cluster = |is_generated| in_zone_proxy(&proxy.mesh, service, is_generated);
+            return found
+                .get(&cluster(false))
+                .or_else(|| found.get(&cluster(true)));
+        }
+        self.proxies.get(proxy)?.get(&endpoint.host)
+    }
+
+    /// Returns whether any gateway has no address for an endpoint.
+    pub(super) fn is_unresolved(&self, endpoint: &Endpoint) -> bool {
+        let mut lookups = self
+            .proxies
+            .values()
+            .filter_map(|found| found.get(&endpoint.host));
+        lookups.any(|lookup| lookup.resolution == Resolution::Unresolved)
+    }
+}
+
+pub(super) fn is_egress(endpoint: &Endpoint) -> bool {
+    endpoint.source.resource.kind == ZoneEgress::DESCRIPTOR.name
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Resolution::{Resolved, Unknown, Unresolved, Unverified};
+    use super::Resolution::{Stale, Unresolved, Unverified};
     use super::*;
 
     #[test]
-    fn lookup_waits_for_conclusive_evidence_until_timeout() {
+    fn lookup_is_unverified_until_it_is_reported_or_overdue() {
         let now = Instant::now();
-        let lookup = Lookup {
-            hostnames: vec!["new.test.".to_owned()],
-            revision: Revision(1),
-            resolution: Unverified,
-            updated_at: now,
-        };
-        let old = ["old.test".to_owned()];
-        let new = ["new.test".to_owned()];
-        for (evidence, is_answered, early, late) in [
-            (Evidence::Hosts(&new), false, Some(Resolved), Resolved),
-            (Evidence::Hosts(&old), false, None, Unresolved),
-            (Evidence::Hosts(&[]), false, None, Unresolved),
-            (Evidence::Hosts(&[]), true, Some(Unresolved), Unresolved),
-            (Evidence::Missing, false, None, Unresolved),
-            (Evidence::Missing, true, None, Unknown),
-            (Evidence::Unavailable, true, None, Unknown),
-            (Evidence::Unsupported, false, Some(Unknown), Unknown),
+        let proxy = crate::testing::id("gw");
+        let later = Some(now + EVIDENCE_TIMEOUT);
+        for (state, due, resolution, is_unknown) in [
+            (None, later, Some(Unverified), false),
+            (None, Some(now), None, true),
+            (None, None, None, true),
+            (Some(LookupState::Pending), later, Some(Unverified), false),
+            (
+                Some(LookupState::Pending),
+                Some(now),
+                Some(Unresolved),
+                false,
+            ),
+            (Some(LookupState::Failed), later, Some(Unresolved), false),
+            (Some(LookupState::Stale), later, Some(Stale), false),
+            (Some(LookupState::Resolved), later, None, false),
         ] {
-            let results =
-                [now, now + EVIDENCE_TIMEOUT].map(|at| lookup.evaluate(evidence, is_answered, at));
-            assert_eq!(results, [early, Some(late)], "{evidence:?}");
+            let cluster = NamedCluster {
+                hostnames: vec!["app.test".to_owned()],
+                has_addresses: false,
+                due,
+            };
+            let mut findings = DnsFindings::default();
+            let deadline = findings.add(
+                &proxy,
+                &NamedClusters([("app".into(), cluster)].into()),
+                |_| state,
+                now,
+            );
+            let found = findings
+                .proxies
+                .get(&proxy)
+                .map(|found| found["app.test"].resolution);
+            assert_eq!(
+                (found, !findings.unknown.is_empty()),
+                (resolution, is_unknown),
+                "{state:?}"
+            );
+            assert_eq!(deadline.is_some(), resolution == Some(Unverified));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 
 use jiff::{SignedDuration, Timestamp};
 
-use torii_api_types::lrs_extension::ExtraEndpointStats;
+use torii_status_proto::traffic::v1::EndpointLoad;
 
 /// Consecutive connection failures after which an endpoint is unhealthy. A single failure may just
 /// be a restart.
@@ -17,38 +17,6 @@ const FAILED_REQUEST_THRESHOLD: u64 = 8;
 const FAILED_REPORT_THRESHOLD: u8 = 2;
 /// Failed requests older than this no longer prove that the next request would fail.
 const FAILED_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
-
-/// Envoy's counters for one endpoint since its last report.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
-    /// Requests that completed with a non-5xx response.
-    pub(crate) succeeded: u64,
-    /// Requests that got a 5xx response, timed out, were reset, or failed to connect.
-    pub(crate) failed: u64,
-    /// Requests sent on a connection.
-    pub(crate) sent: u64,
-    /// Requests currently in flight.
-    pub(crate) in_flight: u64,
-    /// Data that Envoy omits, if the data plane agent adds it.
-    pub(crate) extra: ExtraEndpointStats,
-}
-
-impl Counts {
-    /// Adds the counts of the same endpoint in another cluster.
-    pub(crate) fn add(&mut self, other: Self) {
-        self.succeeded = self.succeeded.saturating_add(other.succeeded);
-        self.failed = self.failed.saturating_add(other.failed);
-        self.sent = self.sent.saturating_add(other.sent);
-        self.in_flight = self.in_flight.saturating_add(other.in_flight);
-        let other_extra = other.extra;
-        self.extra.connect_failures = self
-            .extra
-            .connect_failures
-            .saturating_add(other_extra.connect_failures);
-        self.extra.failed_health_check |= other_extra.failed_health_check;
-        self.extra.passed_health_check |= other_extra.passed_health_check;
-    }
-}
 
 /// The observed health of an endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -133,7 +101,7 @@ struct Report {
 
 impl EndpointHealth {
     /// Records the counts of a report that covers the time from `start` to `now`.
-    pub(crate) fn record(&mut self, counts: Counts, start: Timestamp, now: Timestamp) {
+    pub(crate) fn record(&mut self, counts: EndpointLoad, start: Timestamp, now: Timestamp) {
         let completed = counts.succeeded.saturating_add(counts.failed);
         // Envoy does not report connection failures, but they can be inferred: every completed or
         // in-flight request was already in flight, was sent in this interval, or never got a
@@ -143,15 +111,15 @@ impl EndpointHealth {
             .saturating_add(counts.in_flight)
             .saturating_sub(accounted)
             .min(counts.failed)
-            .max(counts.extra.connect_failures);
+            .max(counts.connect_failures);
         let failed = counts.failed.max(connect_failures);
         self.in_flight = counts.in_flight;
         // An endpoint may get no request after it has recovered, so a check ends its earlier failures.
-        let has_recovered = if counts.extra.failed_health_check {
+        let has_recovered = if counts.failed_health_check {
             self.failing_checks_since.get_or_insert(now);
             false
         } else {
-            self.failing_checks_since.take().is_some() || counts.extra.passed_health_check
+            self.failing_checks_since.take().is_some() || counts.passed_health_check
         };
         if has_recovered || counts.sent > 0 || counts.succeeded > 0 {
             self.connect_failures = 0;

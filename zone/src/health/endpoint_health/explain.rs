@@ -4,26 +4,10 @@ use torii_api_types::explain::{
     BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome,
 };
 use torii_index::ProxyId;
-use torii_ir::Endpoint;
 use torii_ir::name::service_of_cluster;
 
 use super::endpoint::EndpointHealth;
-use super::service::DegradedService;
 use super::tracker::EndpointHealthTracker;
-
-/// Returns why the traffic from `proxy` to an endpoint of `service` fails, by the rule that status
-/// uses.
-pub(crate) fn traffic_failure(
-    degraded: &[DegradedService],
-    proxy: &ProxyId,
-    service: &str,
-    endpoint: &Endpoint,
-) -> Option<String> {
-    let failing = degraded.iter().find(|item| {
-        item.mesh == proxy.mesh && *item.service == *service && item.fails(proxy, endpoint)
-    });
-    failing.map(|failing| failing.problem().reason)
-}
 
 /// Adds the endpoint health that `proxy` has reported, if any, to a gateway explanation.
 pub(crate) fn add_health(

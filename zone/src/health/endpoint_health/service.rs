@@ -18,6 +18,9 @@ use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
 use crate::problem::problem;
 
+/// Number of further addresses that a problem names.
+const MAX_OTHER_ADDRESSES: usize = 5;
+
 /// An instance of a service: the resource that has its address, the address if that resource
 /// has many, and the port.
 type InstanceId = (ResourceKey, Option<IpAddr>, u32);
@@ -46,6 +49,8 @@ pub(crate) struct DegradedService {
     /// Reason, address and owning resource of the endpoint that has been unhealthy the longest,
     /// preferring those whose failures are not outdated.
     oldest: (UnhealthyReason, SocketAddr, ResourceKey),
+    /// Some of the other unhealthy addresses.
+    others: Vec<SocketAddr>,
     /// Number of unhealthy endpoints.
     unhealthy: usize,
     total: usize,
@@ -169,21 +174,29 @@ fn summarize_service(
         }
         unhealthy.insert(id);
     }
-    // A failed connection says more about the cause than the requests that fail because of it.
+    // Another zone's failover port fails only after the local endpoints. A failed connection says more about
+    // the cause than the requests that fail because of it.
     let (oldest, instance) =
         all.iter()
-            .min_by_key(|(UnhealthyEndpoint { reason, key, .. }, _)| {
+            .min_by_key(|(UnhealthyEndpoint { reason, key, .. }, instance)| {
                 (
                     reason.is_outdated,
+                    is_failover(&instance.resource),
                     reason.fails_requests(),
                     *reason,
                     key.address,
                 )
             })?;
+    let mut others: BTreeSet<_> = all
+        .iter()
+        .map(|(endpoint, _)| endpoint.key.address)
+        .collect();
+    others.remove(&oldest.key.address);
     Some(DegradedService {
         mesh,
         service,
         oldest: (oldest.reason, oldest.key.address, instance.resource.clone()),
+        others: others.into_iter().take(MAX_OTHER_ADDRESSES).collect(),
         unhealthy: unhealthy.len(),
         total: instance.endpoint_count,
         failing,
@@ -246,8 +259,12 @@ impl DegradedService {
         } = self;
         let fix = if unhealthy_reason.is_outdated {
             "it has had no requests recently or since the last change, so it may work again"
-        } else if unhealthy_reason.fails_requests() {
+        } else if unhealthy_reason.fails_requests()
+            && resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name
+        {
             "check the application's log, the Timeout, and that a TrafficPermission allows the proxy"
+        } else if unhealthy_reason.fails_requests() {
+            "check the application's log and the route's timeout; `torii failures` lists the causes"
         } else if is_failover(resource) {
             "this is the failover port of another zone: check that firewalls and load balancers pass the port, and that the Service works there"
         } else if is_kubernetes_service(resource) {
@@ -259,14 +276,18 @@ impl DegradedService {
         } else if resource.kind.as_str() == kinds::MeshExternalService::DESCRIPTOR.name {
             "check that it is running, that the proxy is allowed to connect to it, and that spec.tls matches its certificate and TLS settings, because a failed handshake also counts"
         } else {
-            "check that it is running and that the proxy is allowed to connect to it"
+            "check that it is running and that the proxy is allowed to connect to it. A failed TLS handshake also counts, and `torii failures` names the cause"
         };
         let share = match total {
             1 => "its only endpoint".to_owned(),
             _ => format!("{unhealthy} of {total} endpoints"),
         };
-        let reason =
+        let mut reason =
             format!("{address} of service {service} is {unhealthy_reason} ({share}): {fix}");
+        if *unhealthy > 1 && !self.others.is_empty() {
+            let others: Vec<_> = self.others.iter().map(ToString::to_string).collect();
+            reason = format!("{reason}. Also unhealthy: {}", others.join(", "));
+        }
         let severity = match self.proxies_without_endpoints().next() {
             Some(_) => Severity::Error,
             None => Severity::Warning,

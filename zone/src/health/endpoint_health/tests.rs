@@ -11,6 +11,7 @@ use torii_proto::envoy::config::endpoint::v3::{
 use torii_resource::Resource;
 use torii_resource::format::universal;
 use torii_status_proto::status::v1::{Problem, Severity};
+use torii_status_proto::traffic::v1::LoadReport;
 
 use super::{EndpointHealthTracker, add_outbound_health, degraded_services};
 use crate::testing::id;
@@ -106,9 +107,12 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
         SHOP,
         &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)],
     )];
-    assert!(first.report(&half, at(1)));
-    assert!(!first.report(&half, at(2)), "nothing changed");
-    assert!(second.report(&half, at(3)));
+    assert!(first.report(&LoadReport::from_envoy(&half), at(1)));
+    assert!(
+        !first.report(&LoadReport::from_envoy(&half), at(2)),
+        "nothing changed"
+    );
+    assert!(second.report(&LoadReport::from_envoy(&half), at(3)));
     let reported = problems(&tracker, &index);
     assert_eq!(reported.len(), 1, "{reported:?}");
     let problem = &reported[0];
@@ -129,8 +133,8 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
     );
 
     let recovered = [cluster(SHOP, &[("10.0.0.1", 80, 1, 0)])];
-    assert!(first.report(&recovered, at(4)));
-    assert!(second.report(&recovered, at(4)));
+    assert!(first.report(&LoadReport::from_envoy(&recovered), at(4)));
+    assert!(second.report(&LoadReport::from_envoy(&recovered), at(4)));
     assert_eq!(problems(&tracker, &index), []);
 }
 
@@ -141,10 +145,10 @@ fn endpoint_health_is_shared_across_clusters() {
     let gateway = tracker.open(&id("gw-1"));
     let other = "shop-fedcba9876543210";
     gateway.report(
-        &[
+        &LoadReport::from_envoy(&[
             cluster(SHOP, &[("10.0.0.1", 80, 0, 5)]),
             cluster(other, &[]),
-        ],
+        ]),
         at(1),
     );
     assert_eq!(problems(&tracker, &index).len(), 1);
@@ -152,7 +156,7 @@ fn endpoint_health_is_shared_across_clusters() {
         cluster(SHOP, &[]),
         cluster(other, &[("10.0.0.1", 80, 1, 0)]),
     ];
-    assert!(gateway.report(&recovered, at(2)));
+    assert!(gateway.report(&LoadReport::from_envoy(&recovered), at(2)));
     assert_eq!(problems(&tracker, &index), []);
 }
 
@@ -165,7 +169,7 @@ fn service_without_healthy_endpoints_is_outage() {
         cluster(SHOP, &[("10.0.0.1", 80, 0, 5), ("10.0.0.2", 80, 5, 0)]),
         cluster("cart", &[("10.0.0.3", 80, 0, 5)]),
     ];
-    gateway.report(&all, at(1));
+    gateway.report(&LoadReport::from_envoy(&all), at(1));
     let severities = || {
         let reported = problems(&tracker, &index);
         reported.iter().map(Problem::severity).collect::<Vec<_>>()
@@ -174,7 +178,7 @@ fn service_without_healthy_endpoints_is_outage() {
     // The sidecar of the other `shop` instance accepts connections, but its application does not.
     let sidecar = tracker.open(&id("shop-2"));
     sidecar.report(
-        &[cluster("localhost:8080", &[("10.0.0.2", 8080, 0, 5)])],
+        &LoadReport::from_envoy(&[cluster("localhost:8080", &[("10.0.0.2", 8080, 0, 5)])]),
         at(2),
     );
     assert_eq!(severities(), [Severity::Error, Severity::Error]);
@@ -185,7 +189,10 @@ fn not_ready_inbound_is_not_reported() {
     let index = index(&DATAPLANES.replacen("{port: 80,", "{port: 80, state: NotReady,", 1));
     let tracker = EndpointHealthTracker::default();
     let sidecar = tracker.open(&id("shop-1"));
-    sidecar.report(&[cluster("localhost:80", &[("10.0.0.1", 80, 0, 5)])], at(1));
+    sidecar.report(
+        &LoadReport::from_envoy(&[cluster("localhost:80", &[("10.0.0.1", 80, 0, 5)])]),
+        at(1),
+    );
     assert_eq!(problems(&tracker, &index), []);
 }
 
@@ -195,7 +202,7 @@ fn stale_endpoints_are_dropped() {
     let mut index = default_index();
     let gateway = tracker.open(&id("gw-1"));
     let failing = [cluster("cart", &[("10.0.0.3", 80, 0, 5)])];
-    gateway.report(&failing, at(1));
+    gateway.report(&LoadReport::from_envoy(&failing), at(1));
     assert_eq!(problems(&tracker, &index).len(), 1);
 
     // The Dataplane is deleted.
@@ -205,14 +212,14 @@ fn stale_endpoints_are_dropped() {
     assert!(tracker.for_service(&id("gw-1"), "cart").is_empty());
 
     // The cluster is removed.
-    gateway.report(&failing, at(2));
-    assert!(gateway.report(&[cluster("other", &[])], at(3)));
+    gateway.report(&LoadReport::from_envoy(&failing), at(2));
+    assert!(gateway.report(&LoadReport::from_envoy(&[cluster("other", &[])]), at(3)));
     assert!(tracker.unhealthy().is_empty());
 
     // The reporting stream closes. An older stream of the same proxy is ignored.
     let newer = tracker.open(&id("gw-1"));
-    assert!(!gateway.report(&failing, at(4)) && !gateway.close());
-    assert!(newer.report(&failing, at(4)));
+    assert!(!gateway.report(&LoadReport::from_envoy(&failing), at(4)) && !gateway.close());
+    assert!(newer.report(&LoadReport::from_envoy(&failing), at(4)));
     drop(newer);
     assert!(tracker.unhealthy().is_empty() && !tracker.is_reporting(&id("gw-1")));
 }
@@ -222,7 +229,7 @@ fn explain_lists_only_endpoints_of_destination() {
     let tracker = EndpointHealthTracker::default();
     let observer = tracker.open(&id("web"));
     let requests = [("10.0.0.1", 80, 1, 0), ("10.0.0.2", 80, 1, 0)];
-    observer.report(&[cluster(SHOP, &requests)], at(0));
+    observer.report(&LoadReport::from_envoy(&[cluster(SHOP, &requests)]), at(0));
     let listed = |address: &str| {
         let backend = BackendTrace {
             cluster: SHOP.to_owned(),
@@ -263,8 +270,14 @@ fn failure_clears_when_hostname_moves_to_working_address() {
     let mut index = default_index();
     index.apply([(external.key.clone(), Some(external.into()))]);
     let gateway = tracker.open(&id("gw-1"));
-    gateway.report(&[cluster("pay", &[("10.1.0.1", 80, 0, 5)])], at(1));
+    gateway.report(
+        &LoadReport::from_envoy(&[cluster("pay", &[("10.1.0.1", 80, 0, 5)])]),
+        at(1),
+    );
     assert_eq!(problems(&tracker, &index).len(), 1);
-    assert!(gateway.report(&[cluster("pay", &[("10.1.0.2", 80, 5, 0)])], at(2)));
+    assert!(gateway.report(
+        &LoadReport::from_envoy(&[cluster("pay", &[("10.1.0.2", 80, 5, 0)])]),
+        at(2)
+    ));
     assert_eq!(problems(&tracker, &index), []);
 }

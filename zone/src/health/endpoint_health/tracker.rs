@@ -7,21 +7,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use tokio::time::Instant;
 
-use torii_api_types::lrs_extension::ExtraEndpointStats;
 use torii_index::ProxyId;
 use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
-use torii_proto::envoy::config::core::v3::address::Address;
-use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
-use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointStats};
+use torii_render::XdsSnapshot;
 use torii_resource::kinds::{ExternalService, Mesh, Secret};
 use torii_resource::{Kind as _, ResourceKey, registry};
+use torii_status_proto::traffic::v1::{EndpointLoad, LoadReport, LookupState, ProxyState};
 
-use super::dns::DnsTracker;
-use super::endpoint::{Counts, EndpointHealth, LastChanges, UnhealthyReason};
+use super::dns::{DnsFindings, NamedClusters};
+use super::endpoint::{EndpointHealth, LastChanges, UnhealthyReason};
 
 /// Maximum number of endpoints tracked per proxy.
 const MAX_ENDPOINTS_PER_PROXY: usize = 10_000;
+/// Maximum number of hostnames and of rejected certificates per proxy, and the length of each.
+const MAX_HOSTNAMES: usize = 50_000;
+const MAX_CERTIFICATES: usize = 100;
+const MAX_NAME_BYTES: usize = 260;
 /// Idle time after which an endpoint is dropped, unless it is unhealthy.
 const IDLE_TTL: SignedDuration = SignedDuration::from_hours(1);
 /// The reporting interval doubles with this many Envoys, because every report of Envoy 1.40 is at
@@ -60,7 +63,9 @@ struct State {
     /// ID of the most recently opened stream.
     last_stream_id: u64,
     proxies: BTreeMap<ProxyId, ProxyEndpoints>,
-    dns: DnsTracker,
+    named_clusters: BTreeMap<ProxyId, NamedClusters>,
+    /// When the findings about lookups change without a report.
+    lookups_due: Option<Instant>,
 }
 
 /// State reported on a proxy's newest stream.
@@ -72,6 +77,8 @@ struct ProxyEndpoints {
     /// When the previous report arrived.
     reported_at: Timestamp,
     changes: LastChanges,
+    lookups: BTreeMap<String, LookupState>,
+    rejected_certificates: Vec<String>,
 }
 
 impl ProxyEndpoints {
@@ -122,9 +129,52 @@ impl EndpointHealthTracker {
         })))
     }
 
-    /// Returns the state of the hostnames that proxies resolve.
-    pub(crate) fn dns(&self) -> DnsTracker {
-        self.lock().dns.clone()
+    /// Records the hostnames of a snapshot before it is published. `previous` is `None` for a proxy that has
+    /// just connected.
+    pub(crate) fn track_hostnames(
+        &self,
+        id: &ProxyId,
+        previous: Option<&XdsSnapshot>,
+        snapshot: &XdsSnapshot,
+        reports_lookups: bool,
+    ) {
+        let mut state = self.lock();
+        state.named_clusters.entry(id.clone()).or_default().track(
+            previous,
+            snapshot,
+            reports_lookups,
+        );
+    }
+
+    /// Returns the lookups of the connected proxies that are not known to succeed.
+    pub(crate) fn lookups(&self, is_connected: impl Fn(&ProxyId) -> bool) -> DnsFindings {
+        let state = &mut *self.lock();
+        state.named_clusters.retain(|id, _| is_connected(id));
+        let mut findings = DnsFindings::default();
+        let mut deadlines = BTreeSet::new();
+        for (id, clusters) in &state.named_clusters {
+            let reported = |hostname: &str| state.proxies.get(id)?.lookups.get(hostname).copied();
+            deadlines.extend(findings.add(id, clusters, reported, Instant::now()));
+        }
+        state.lookups_due = deadlines.pop_first();
+        findings
+    }
+
+    /// Returns whether the last result of [`Self::lookups`] is out of date, because a lookup is overdue.
+    pub(crate) fn has_overdue_lookup(&self) -> bool {
+        self.lock()
+            .lookups_due
+            .is_some_and(|due| due <= Instant::now())
+    }
+
+    /// Returns the names of the on-demand certificates that a proxy says its Envoy rejects.
+    pub(crate) fn rejected_certificates(&self, id: &ProxyId) -> Vec<String> {
+        let state = self.lock();
+        state
+            .proxies
+            .get(id)
+            .map(|reported| reported.rejected_certificates.clone())
+            .unwrap_or_default()
     }
 
     /// Marks failures as outdated if one of the `changed` resources may have repaired them. They
@@ -247,8 +297,42 @@ impl EndpointHealthTracker {
 }
 
 impl ReportObserver {
-    /// Records a report. Returns whether the set of unhealthy endpoints changed.
-    pub(crate) fn report(&self, clusters: &[ClusterStats], now: Timestamp) -> bool {
+    /// Returns whether any stream of the proxy is tracked.
+    pub(crate) fn is_tracked(&self) -> bool {
+        self.tracker.is_reporting(&self.id)
+    }
+
+    /// Records what has changed in the proxy. Returns whether status may have changed.
+    pub(crate) fn record(&self, change: ProxyState, now: Timestamp) -> bool {
+        let mut is_changed = change.load.is_some_and(|load| self.report(&load, now));
+        let mut state = self.tracker.lock();
+        let reported = state.proxies.get_mut(&self.id);
+        let Some(reported) = reported.filter(|reported| reported.stream_id == self.stream_id)
+        else {
+            return false;
+        };
+        for (hostname, lookup) in change.lookups {
+            is_changed = true;
+            reported.lookups.remove(&hostname);
+            if let Ok(lookup) = LookupState::try_from(lookup)
+                && lookup != LookupState::Unused
+                && hostname.len() <= MAX_NAME_BYTES
+                && reported.lookups.len() < MAX_HOSTNAMES
+            {
+                reported.lookups.insert(hostname, lookup);
+            }
+        }
+        if let Some(mut rejected) = change.rejected_certificates {
+            rejected.names.retain(|name| name.len() <= MAX_NAME_BYTES);
+            rejected.names.truncate(MAX_CERTIFICATES);
+            is_changed |= reported.rejected_certificates != rejected.names;
+            reported.rejected_certificates = rejected.names;
+        }
+        is_changed
+    }
+
+    /// Records a load report. Returns whether the set of unhealthy endpoints changed.
+    pub(super) fn report(&self, load: &LoadReport, now: Timestamp) -> bool {
         let mut state = self.tracker.lock();
         let reported = state.proxies.get_mut(&self.id);
         let Some(reported) = reported.filter(|reported| reported.stream_id == self.stream_id)
@@ -256,9 +340,10 @@ impl ReportObserver {
             return false;
         };
         // Envoy lists all of its clusters, but only the endpoints that had activity.
-        let services: BTreeSet<&str> = clusters
-            .iter()
-            .map(|cluster| service_of_cluster(&cluster.cluster_name))
+        let services: BTreeSet<&str> = load
+            .clusters
+            .keys()
+            .map(|cluster| service_of_cluster(cluster))
             .collect();
         reported.endpoints.retain(|key, endpoint| {
             let recent = endpoint
@@ -266,15 +351,26 @@ impl ReportObserver {
                 .is_some_and(|at| now.duration_since(at) < IDLE_TTL);
             services.contains(&*key.service) && (recent || endpoint.unhealthy_reason().is_some())
         });
-        let mut all: BTreeMap<EndpointKey, Counts> = BTreeMap::new();
-        for (key, counts) in clusters.iter().flat_map(endpoint_counts) {
-            all.entry(key).or_default().add(counts);
+        let mut all: BTreeMap<EndpointKey, EndpointLoad> = BTreeMap::new();
+        for (name, cluster) in &load.clusters {
+            // The probe cluster of a rule with one backend checks that backend's endpoints.
+            let service = service_of_cluster(name.trim_start_matches(PROBE_PREFIX));
+            for (address, counts) in &cluster.endpoints {
+                if let Ok(address) = address.parse() {
+                    all.entry(EndpointKey {
+                        service: service.to_owned(),
+                        address,
+                    })
+                    .or_default()
+                    .add(*counts);
+                }
+            }
         }
         let start = std::mem::replace(&mut reported.reported_at, now);
         // An endpoint that is not listed had no activity.
         for (key, endpoint) in &mut reported.endpoints {
             if !all.contains_key(key) {
-                endpoint.record(Counts::default(), start, now);
+                endpoint.record(EndpointLoad::default(), start, now);
             }
         }
         for (key, counts) in all {
@@ -291,13 +387,17 @@ impl ReportObserver {
         reported.update_unhealthy(now)
     }
 
-    /// Discards the stream's state. Returns whether it had any unhealthy endpoints.
+    /// Discards the stream's state. Returns whether status may have changed.
     pub(crate) fn close(&self) -> bool {
         let mut state = self.tracker.lock();
         let reported = state.proxies.get(&self.id);
         let newest = reported.is_some_and(|reported| reported.stream_id == self.stream_id);
         let reported = newest.then(|| state.proxies.remove(&self.id)).flatten();
-        reported.is_some_and(|reported| !reported.unhealthy.is_empty())
+        reported.is_some_and(|reported| {
+            !reported.unhealthy.is_empty()
+                || !reported.lookups.is_empty()
+                || !reported.rejected_certificates.is_empty()
+        })
     }
 }
 
@@ -305,40 +405,4 @@ impl Drop for ReportObserver {
     fn drop(&mut self) {
         self.close();
     }
-}
-
-/// Returns the counts of each endpoint in a cluster's report.
-fn endpoint_counts(cluster: &ClusterStats) -> impl Iterator<Item = (EndpointKey, Counts)> {
-    let endpoints = cluster
-        .upstream_locality_stats
-        .iter()
-        .flat_map(|locality| &locality.upstream_endpoint_stats);
-    endpoints.filter_map(|endpoint| {
-        // The probe cluster of a rule with one backend checks that backend's endpoints.
-        let name = cluster.cluster_name.trim_start_matches(PROBE_PREFIX);
-        let key = EndpointKey {
-            service: service_of_cluster(name).to_owned(),
-            address: address(endpoint)?,
-        };
-        let counts = Counts {
-            succeeded: endpoint.total_successful_requests,
-            failed: endpoint.total_error_requests,
-            sent: endpoint.total_issued_requests,
-            in_flight: endpoint.total_requests_in_progress,
-            extra: ExtraEndpointStats::from_report(endpoint),
-        };
-        Some((key, counts))
-    })
-}
-
-/// Returns `None` for a Unix socket, such as the access log sink.
-fn address(endpoint: &UpstreamEndpointStats) -> Option<SocketAddr> {
-    let Some(Address::SocketAddress(socket)) = endpoint.address.as_ref()?.address.as_ref() else {
-        return None;
-    };
-    let Some(PortSpecifier::PortValue(port)) = socket.port_specifier else {
-        return None;
-    };
-    let port = u16::try_from(port).ok()?;
-    Some(SocketAddr::new(socket.address.parse().ok()?, port))
 }

@@ -36,7 +36,7 @@ fn changes(edited_at: Option<u64>, traffic: impl Fn(u64) -> ProxySeries) -> Vec<
     let mut changes = Vec::new();
     for now in 0..600 {
         if edited_at == Some(now) {
-            detector.record_change(now, &resource.key());
+            detector.record_change(now, &resource.key(), true);
         }
         detector.record(now, &id("gw"), &gateway, &[traffic(now)]);
         detector.finish_second(now);
@@ -81,9 +81,17 @@ fn few_brief_minority_and_intended_failures_raise_nothing() {
 }
 
 #[test]
-fn change_drops_only_requests_that_began_before_it() {
+fn change_makes_failure_unverified_until_requests_show_more() {
     let late = |now: u64| series(0, 5 * u64::from(now < 117), FailureCause::Timeout);
-    assert_eq!(changes(Some(100), late), [3, 100]);
+    assert_eq!(changes(Some(100), late), [3, 100, 136]);
+    let fixed = |now: u64| {
+        if now < 100 {
+            resets(0, 5)
+        } else {
+            resets(5, 0)
+        }
+    };
+    assert_eq!(changes(Some(100), fixed), [3, 100, 103]);
     assert_eq!(changes(Some(100), |_| resets(0, 5)), [3, 100, 106]);
 }
 

@@ -9,12 +9,12 @@ fn at(second: i64) -> Timestamp {
 fn health_after(reports: &[[u64; 4]]) -> EndpointHealth {
     let mut endpoint = EndpointHealth::default();
     for (second, [succeeded, failed, sent, in_flight]) in (1..).zip(reports) {
-        let counts = Counts {
+        let counts = EndpointLoad {
             succeeded: *succeeded,
             failed: *failed,
             sent: *sent,
             in_flight: *in_flight,
-            extra: ExtraEndpointStats::default(),
+            ..EndpointLoad::default()
         };
         endpoint.record(counts, at(second - 1), at(second));
     }
@@ -156,16 +156,12 @@ fn tcp_health_uses_failures_reported_by_agent() {
     let health_after = |reports: &[(u64, u64, u64, bool)]| {
         let mut endpoint = EndpointHealth::default();
         for (second, (sent, in_flight, failed, failed_health_check)) in (1..).zip(reports) {
-            let extra = ExtraEndpointStats {
-                connect_failures: *failed,
-                failed_health_check: *failed_health_check,
-                passed_health_check: false,
-            };
-            let counts = Counts {
+            let counts = EndpointLoad {
                 sent: *sent,
                 in_flight: *in_flight,
-                extra,
-                ..Counts::default()
+                connect_failures: *failed,
+                failed_health_check: *failed_health_check,
+                ..EndpointLoad::default()
             };
             endpoint.record(counts, at(second - 1), at(second));
         }
@@ -217,12 +213,12 @@ fn endpoint_that_served_between_two_failed_checks_becomes_unhealthy() {
     let time = |report: i64| Timestamp::from_second(10 * report).unwrap();
     let mut health = EndpointHealth::default();
     for (report, sent) in (0..).zip([0, 5, 0, 0, 0]) {
-        let mut counts = Counts {
+        let mut counts = EndpointLoad {
             sent,
             succeeded: sent,
-            ..Counts::default()
+            ..EndpointLoad::default()
         };
-        counts.extra.failed_health_check = true;
+        counts.failed_health_check = true;
         health.record(counts, time(report), time(report + 1));
     }
     assert_eq!(health.is_reachable(), Some(false));
@@ -233,12 +229,14 @@ fn passed_check_ends_failures_without_requests() {
     for report in [[0, 4, 0, 0], [0, 4, 4, 0]] {
         for was_reported in [false, true] {
             let mut health = health_after(&[report; 3]);
-            let mut counts = Counts::default();
-            counts.extra.failed_health_check = was_reported;
+            let mut counts = EndpointLoad {
+                failed_health_check: was_reported,
+                ..EndpointLoad::default()
+            };
             health.record(counts, at(3), at(4));
             assert!(health.unhealthy_reason().is_some());
-            counts.extra.failed_health_check = false;
-            counts.extra.passed_health_check = !was_reported;
+            counts.failed_health_check = false;
+            counts.passed_health_check = !was_reported;
             health.record(counts, at(4), at(5));
             assert_eq!(health.unhealthy_reason(), None);
         }
