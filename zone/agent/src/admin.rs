@@ -87,18 +87,37 @@ impl EnvoyAdmin {
         Ok(statistics.lines().any(|line| !line.ends_with(": 0")))
     }
 
+    /// Returns the number of HTTP requests and WebSockets that are open.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn open_requests(&self) -> io::Result<u64> {
+        let statistics = self
+            .get("/stats?type=Gauges&filter=downstream_rq_active$")
+            .await?;
+        Ok(DownstreamLoad::parse(&statistics).active)
+    }
+
+    /// Returns the memory that Envoy has reserved.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn heap_bytes(&self) -> io::Result<u64> {
+        let memory: serde_json::Value = serde_json::from_str(&self.get("/memory").await?)?;
+        memory["heap_size"]
+            .as_str()
+            .unwrap_or("0")
+            .parse()
+            .map_err(io::Error::other)
+    }
+
     /// Returns whether the overload manager refuses requests, which it does near `max_heap_bytes`.
     ///
     /// # Errors
     /// Fails if the admin request fails.
     pub(crate) async fn is_overloaded(&self, max_heap_bytes: u64) -> io::Result<bool> {
         // Envoy scans all statistics for any filter, on the thread that also loads certificates.
-        let memory: serde_json::Value = serde_json::from_str(&self.get("/memory").await?)?;
-        let reserved = memory["heap_size"].as_str().unwrap_or_default();
-        if reserved
-            .parse::<u64>()
-            .is_ok_and(|bytes| bytes < max_heap_bytes / 4 * 3)
-        {
+        if self.heap_bytes().await? < max_heap_bytes / 4 * 3 {
             return Ok(false);
         }
         let path = "/stats?type=Gauges&filter=^overload.*stop_accepting_requests.active$";

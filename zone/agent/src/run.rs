@@ -66,7 +66,7 @@ impl AgentFlags {
         let serving = async {
             let is_successor = control.generation > 0;
             match self.wait_until_ready(&prepared, is_successor, &port).await {
-                Ok(()) => report_status(prepared.shutdown.xds_proxy.cache(), &control.events).await,
+                Ok(()) => report_status(&prepared.shutdown.xds_proxy, &control.events).await,
                 Err(reason) => control.events.send(Event::Failed(reason)).await,
             }
             std::future::pending().await
@@ -307,6 +307,7 @@ impl AgentFlags {
             &zone,
             credentials,
             EnvoyAdmin::new(&admin),
+            request.resources.max_heap_size_bytes,
             cache,
         )
         .map_err(|error| DataplaneError::WorkDir {

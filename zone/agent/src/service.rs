@@ -186,7 +186,14 @@ impl Service {
             Event::Status(text) if is_current => notify(NotifyState::Status(&text)),
             // An earlier Envoy gets no updates, and would serve the next request of each idle connection.
             Event::Changed if is_current => self.drain_earlier(0),
-            Event::Ready | Event::Failed(_) | Event::Status(_) | Event::Changed => {}
+            Event::NeedsReload if is_current && self.reload.is_none() => {
+                self.start_reload(ReloadRequest::default())
+            }
+            Event::Ready
+            | Event::Failed(_)
+            | Event::Status(_)
+            | Event::Changed
+            | Event::NeedsReload => {}
         }
     }
 

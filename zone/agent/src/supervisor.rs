@@ -221,6 +221,7 @@ mod tests {
                 &zone,
                 crate::ZoneCredentials::with_ca(""),
                 admin.clone(),
+                0,
                 crate::XdsCache::default(),
             )
             .unwrap(),

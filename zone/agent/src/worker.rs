@@ -54,6 +54,8 @@ pub(crate) enum Event {
     Status(String),
     /// The configuration is no longer that of the predecessor. Sent once, and only after `Ready`.
     Changed,
+    /// A change of listeners would cut open requests. It waits for a successor, or for `Resume`.
+    NeedsReload,
 }
 
 /// A worker's end of its connection to the service.

@@ -175,6 +175,11 @@ impl XdsCache {
         self.changed.notify_one();
     }
 
+    /// Returns whether a response changes only the logs, tracing or timeouts of a gateway's listeners.
+    pub(crate) fn changes_only_settings(&self, response: &DeltaDiscoveryResponse) -> bool {
+        self.lock().changes_only_settings(response)
+    }
+
     /// Returns what the proxy has from its zone, if anything.
     pub(crate) fn served_config(&self) -> Option<ServedConfig> {
         let LastContact { version, at, .. } = self.contact().clone();

@@ -11,6 +11,7 @@ mod body;
 mod channel;
 pub(crate) mod messages;
 mod relay;
+mod replacement;
 mod saved_config;
 pub(crate) mod token_renewal;
 
@@ -52,6 +53,7 @@ use attempt::AdsAttempt;
 use body::{RequestStream, ResponseStream};
 pub(crate) use channel::ZoneChannel;
 use relay::RequestRelay;
+use replacement::Replacement;
 use saved_config::SavedAds;
 
 /// HTTP/2 ping interval in both directions. It matches the zone's own, so that the agent does not
@@ -89,6 +91,7 @@ struct StreamForwarder {
     upstream: Mutex<(ZoneCredentials, ZoneClient)>,
     shutdown: CancellationToken,
     load_reports: Arc<LoadReports>,
+    replacement: Replacement,
     /// The last logged error, to avoid repeating it. Empty while the zone serves the proxy.
     last_error: Arc<Mutex<String>>,
     cache: Arc<XdsCache>,
@@ -108,7 +111,7 @@ struct StreamForwarder {
 
 impl XdsProxy {
     /// Listens on `socket` and forwards streams to `zone`. `admin` is the admin API of the Envoy
-    /// that opens the streams.
+    /// that opens the streams, and `max_heap_bytes` its memory limit or 0.
     ///
     /// # Errors
     /// Fails if the CA is invalid or the socket cannot be bound.
@@ -117,6 +120,7 @@ impl XdsProxy {
         zone: &ZoneAddresses,
         credentials: ZoneCredentials,
         admin: EnvoyAdmin,
+        max_heap_bytes: u64,
         cache: XdsCache,
     ) -> Result<Self, XdsProxyError> {
         let client = zone_client(credentials.ca())?;
@@ -125,7 +129,8 @@ impl XdsProxy {
             zone: zone.clone(),
             upstream: Mutex::new((credentials, client)),
             shutdown: shutdown.clone(),
-            load_reports: Arc::new(LoadReports::new(admin)),
+            load_reports: Arc::new(LoadReports::new(admin.clone())),
+            replacement: Replacement::new(admin, max_heap_bytes),
             last_error: Arc::default(),
             cache: Arc::new(cache),
             use_saved: AtomicBool::new(false),
@@ -187,6 +192,15 @@ impl XdsProxy {
     /// proxy's name, and would report a conflict if this process asked for it again.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         self.forwarder.is_paused.store(is_paused, Ordering::Relaxed);
+        if !is_paused {
+            self.forwarder.replacement.record_failure();
+        }
+    }
+
+    /// Returns when a change of listeners waits for a reload.
+    pub(crate) async fn wants_reload(&self) {
+        self.forwarder.replacement.wanted().await;
+        self.save().await;
     }
 
     /// Leaves the proxy's name and files to another process. The streams are reset, because a

@@ -225,19 +225,16 @@ impl ClientTrafficPolicy {
         })
     }
 
-    /// Returns the policy without the fields that change only routes, or `None` if it has no others. A
-    /// change of the rest drains connections.
+    /// Returns the policy without the fields whose change open requests outlast, or `None` if it has no others.
+    /// A change of the rest drains connections.
     pub fn of_listeners(self) -> Option<Self> {
-        let timeouts = self.timeouts.map(|timeouts| GatewayTimeouts {
-            request: None,
-            stream_idle: None,
-            ..timeouts
-        });
         let rest = Self {
             intended_bypasses: Vec::new(),
             ambiguous_paths: None,
             retry: None,
-            timeouts: timeouts.filter(|timeouts| *timeouts != GatewayTimeouts::default()),
+            timeouts: None,
+            access_log: None,
+            tracing: None,
             ..self
         };
         let only_targets = Self {
@@ -405,9 +402,11 @@ mod tests {
     #[test]
     fn only_settings_of_listeners_drain_connections() {
         for (spec, drains) in [
-            (r#"{"retry": {}, "timeouts": {"request": "1s"}}"#, false),
-            (r#"{"timeouts": {"requestHeaders": "1s"}}"#, true),
-            (r#"{"retry": {}, "accessLog": {}}"#, true),
+            (
+                r#"{"retry": {}, "accessLog": {}, "timeouts": {"upload": "1s"}}"#,
+                false,
+            ),
+            (r#"{"retry": {}, "upgrades": []}"#, true),
         ] {
             let policy: ClientTrafficPolicy = serde_json::from_str(spec).unwrap();
             assert_eq!(policy.of_listeners().is_some(), drains, "{spec}");

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use torii_runtime::rejection_log::untrusted_message;
 
 use crate::worker::{Event, Events};
-use crate::{EnvoyAdmin, ReadinessCheck, XdsCache};
+use crate::{EnvoyAdmin, ReadinessCheck, XdsCache, XdsProxy};
 
 /// Time in which a rejected resource may still be accepted.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,13 +46,20 @@ pub(super) async fn wait_for_successor(
 }
 
 /// Reports that the worker is ready, and then where its configuration comes from and when it changes.
-pub(super) async fn report_status(cache: &XdsCache, events: &Events) {
+pub(super) async fn report_status(xds_proxy: &XdsProxy, events: &Events) {
+    let cache = xds_proxy.cache();
     events.send(Event::Ready).await;
     let report_change = async {
         cache.has_changed().await;
         events.send(Event::Changed).await;
     };
-    tokio::join!(report_source(cache, events), report_change);
+    let request_reloads = async {
+        loop {
+            xds_proxy.wants_reload().await;
+            events.send(Event::NeedsReload).await;
+        }
+    };
+    tokio::join!(report_source(cache, events), report_change, request_reloads);
 }
 
 async fn report_source(cache: &XdsCache, events: &Events) {

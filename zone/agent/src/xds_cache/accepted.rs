@@ -2,6 +2,7 @@
 //! the saved ones. Pure: no I/O, clock or randomness.
 
 mod changes;
+mod comparison;
 mod from_disk;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -69,6 +70,8 @@ pub(super) struct AcceptedConfig {
     /// The listeners whose latest version Envoy rejected, each with the minutes of the current stream
     /// without a repetition.
     rejected: BTreeMap<String, u32>,
+    /// The version of each listener that Envoy rejected last, even if it has accepted another since.
+    last_rejected: BTreeMap<String, String>,
     /// The listeners whose saved version has been tried after a rejection.
     fallbacks: BTreeSet<String>,
     /// Whether saved clusters were left out, so that Envoy would request its listeners.
@@ -208,24 +211,6 @@ impl AcceptedConfig {
         self.holds_candidate |= self.is_canary;
     }
 
-    /// Returns whether a response of the zone has anything that the earlier Envoy did not have. The first
-    /// version of a secret does not count, because a new Envoy gets a new identity.
-    pub(super) fn differs_from_saved(&self, response: &DeltaDiscoveryResponse) -> bool {
-        if response.type_url == TypeUrl::Secret.as_str() {
-            let held = self.types.get(&response.type_url).map(|state| &state.held);
-            let is_held =
-                |secret: &Resource| held.is_some_and(|held| held.contains_key(&secret.name));
-            return response.resources.iter().any(is_held);
-        }
-        let saved = self.types.get(&response.type_url).map(|state| &state.saved);
-        // Versions differ where a resource names a socket of the agent.
-        let is_saved = |resource: &Resource| {
-            let earlier = saved.and_then(|saved| saved.get(&resource.name));
-            earlier.is_some_and(|earlier| earlier.resource.resource == resource.resource)
-        };
-        !response.removed_resources.is_empty() || !response.resources.iter().all(is_saved)
-    }
-
     pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
         if self.source == Source::Zone {
             self.drop_outdated(response);
@@ -244,6 +229,7 @@ impl AcceptedConfig {
             state.errors.remove(name);
             if response.type_url == LISTENER {
                 self.rejected.remove(name);
+                self.last_rejected.remove(name);
             }
         }
         if !response.removed_resources.is_empty() {
@@ -352,6 +338,8 @@ impl AcceptedConfig {
         for listener in listeners {
             let name = &listener.name;
             self.rejected.insert(name.clone(), 0);
+            self.last_rejected
+                .insert(name.clone(), listener.version.clone());
             if let Some(Some(older)) = state.held.get_mut(name) {
                 older.is_superseded = !is_as_protected(&older.resource, listener);
                 state.changed.insert(name.clone(), Some(older.clone()));

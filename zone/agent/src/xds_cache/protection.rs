@@ -58,6 +58,41 @@ pub(super) fn is_as_protected(older: &Resource, newer: &Resource) -> bool {
             .is_some_and(|(older, newer)| older.iter().all(|chain| newer.contains(chain)))
 }
 
+/// Returns whether two versions of a listener differ at most in access logs, tracing and the timeouts of
+/// clients. Returns `false` if either cannot be decoded.
+pub(super) fn has_same_effect(older: &Resource, newer: &Resource) -> bool {
+    let (Some(older), Some(newer)) = (decode(older), decode(newer)) else {
+        return false;
+    };
+    older.filter_chains.len() == newer.filter_chains.len()
+        && without_settings(older) == without_settings(newer)
+}
+
+fn without_settings(mut listener: Listener) -> Listener {
+    listener.access_log.clear();
+    let chains = listener
+        .filter_chains
+        .iter_mut()
+        .chain(&mut listener.default_filter_chain);
+    for filter in chains.flat_map(|chain| &mut chain.filters) {
+        if let Some(ConfigType::TypedConfig(any)) = &mut filter.config_type
+            && any.type_url.ends_with(".HttpConnectionManager")
+            && let Ok(mut manager) = HttpConnectionManager::decode(&any.value[..])
+        {
+            manager.access_log.clear();
+            manager.tracing = None;
+            manager.request_timeout = None;
+            manager.request_headers_timeout = None;
+            manager.stream_idle_timeout = None;
+            if let Some(options) = &mut manager.common_http_protocol_options {
+                options.idle_timeout = None;
+            }
+            any.value = manager.encode_to_vec();
+        }
+    }
+    listener
+}
+
 fn decode(resource: &Resource) -> Option<Listener> {
     Listener::decode(&resource.resource.as_ref()?.value[..]).ok()
 }

@@ -117,6 +117,11 @@ impl Body for ResponseStream {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         loop {
+            if let Some(relay) = &mut self.relay
+                && let Poll::Ready(held) = relay.poll_held(context)
+            {
+                return Poll::Ready(Some(Ok(Frame::data(held))));
+            }
             let mut polled = ready!(Pin::new(&mut self.body).poll_frame(context));
             let mut is_empty = false;
             if let Some(Ok(frame)) = &mut polled {

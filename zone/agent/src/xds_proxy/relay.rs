@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
@@ -33,6 +34,8 @@ pub(super) fn open(forwarder: &Arc<StreamForwarder>) -> (RequestRelay, ResponseR
         forwarder: Arc::clone(forwarder),
         messages: MessageBuffer::default(),
         acks: sender,
+        held: Vec::new(),
+        release: None,
     };
     (requests, responses)
 }
@@ -86,16 +89,28 @@ pub(super) struct ResponseRelay {
     forwarder: Arc<StreamForwarder>,
     messages: MessageBuffer,
     acks: mpsc::Sender<Bytes>,
+    /// The listeners that are left to a [new Envoy](super::replacement).
+    held: Vec<DeltaDiscoveryResponse>,
+    /// Ends when this Envoy must get them after all.
+    release: Option<BoxFuture<'static, ()>>,
 }
 
 impl ResponseRelay {
     /// Takes data from the zone, and returns the complete messages for Envoy.
     pub(super) fn relay(&mut self, data: &[u8]) -> Bytes {
-        let cache = &self.forwarder.cache;
+        let cache = Arc::clone(&self.forwarder.cache);
         let mut output = BytesMut::new();
         self.messages.push(data);
         while let Some(message) = self.messages.take() {
             if let Some(mut response) = decode::<DeltaDiscoveryResponse>(&message) {
+                if response.type_url == TypeUrl::Listener.as_str() {
+                    if cache.changes_only_settings(&response) {
+                        self.hold(response);
+                        continue;
+                    }
+                    // Any other change may restrict, and must not wait.
+                    output.extend_from_slice(&self.take_held());
+                }
                 cache.record_response(&response);
                 if let Some(ack) = cache.certificates().apply(&response) {
                     cache.record_request(&ack);
@@ -112,5 +127,36 @@ impl ResponseRelay {
             output.unsplit(message);
         }
         output.freeze()
+    }
+
+    fn hold(&mut self, response: DeltaDiscoveryResponse) {
+        self.held.push(response);
+        if self.release.is_none() {
+            let forwarder = Arc::clone(&self.forwarder);
+            self.release = Some(Box::pin(
+                async move { forwarder.replacement.attempt().await },
+            ));
+        }
+    }
+
+    fn take_held(&mut self) -> Bytes {
+        self.release = None;
+        let mut output = BytesMut::new();
+        for response in self.held.drain(..) {
+            self.forwarder.cache.record_response(&response);
+            output.extend_from_slice(&encode(&response));
+        }
+        output.freeze()
+    }
+
+    /// Polls for responses that were held. They can be sent between any two results of [`Self::relay`].
+    pub(super) fn poll_held(&mut self, context: &mut Context<'_>) -> Poll<Bytes> {
+        match &mut self.release {
+            Some(release) => {
+                ready!(release.as_mut().poll(context));
+                Poll::Ready(self.take_held())
+            }
+            None => Poll::Pending,
+        }
     }
 }

@@ -23,6 +23,7 @@ async fn open_proxy(dir: &Path, zone: &str, ca_pem: &str) -> XdsProxy {
         &ZoneAddresses::new(&[zone.parse().unwrap()]).unwrap(),
         credentials,
         admin,
+        0,
         XdsCache::default(),
     )
     .unwrap()

@@ -36,6 +36,7 @@ async fn open_proxy(dir: &Path, body: &str) -> (XdsProxy, StubServer) {
         &ZoneAddresses::new(&urls).unwrap(),
         credentials,
         EnvoyAdmin::new(&dir.join("admin")),
+        0,
         XdsCache::new(StateDir::default(), saved, Vec::new()),
     );
     (proxy.unwrap(), zone)
