@@ -27,4 +27,8 @@ pub struct FailoverPort {
     /// The cluster of each server name, which has only local endpoints. Connections with other names
     /// are closed.
     pub clusters: OrdMap<Arc<str>, Arc<str>>,
+    /// The clusters whose connections are closed before their handshake, because no endpoint works. Other zones
+    /// check a TCP backend only by that handshake.
+    #[serde(skip_serializing_if = "is_default")]
+    pub closed: Vec<Arc<str>>,
 }

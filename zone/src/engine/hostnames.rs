@@ -31,6 +31,21 @@ impl Engine {
                 && let Some(gateway) = renderers.gateway(&view.group)
                 && groups.insert((&id.mesh, view.group.name.clone(), self.staged_for(id)))
             {
+                for name in gateway
+                    .failover_port
+                    .iter()
+                    .flat_map(|port| port.clusters.values())
+                {
+                    // Without a check, nothing would show that it works again.
+                    let is_checked_tcp = |cluster: &Arc<ir::Cluster>| {
+                        cluster.protocol == ir::Protocol::Tcp && cluster.probe().is_some()
+                    };
+                    if gateway.clusters.get(name).is_some_and(is_checked_tcp)
+                        && backends.avoids_local_endpoints(gateway, name)
+                    {
+                        clusters.insert(Arc::clone(name), FaultScope::ThisZone);
+                    }
+                }
                 for (name, cluster) in &gateway.clusters {
                     if cluster.can_fail_over()
                         && let Some(scope) = backends.fault_scope(gateway, name)

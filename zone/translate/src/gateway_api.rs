@@ -140,7 +140,13 @@ impl GatewayApiTranslator {
         input: ApiInput<'_>,
         report: &mut Diagnostics,
     ) -> Option<ir::FailoverPort> {
+        let faults = &input.view.backend_faults;
+        let closed = self
+            .offered
+            .values()
+            .filter(|cluster| faults.contains_key(*cluster));
         Some(ir::FailoverPort {
+            closed: closed.cloned().collect(),
             clusters: self.offered.clone(),
             ..failover::port(input, report)?
         })

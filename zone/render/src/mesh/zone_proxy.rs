@@ -18,8 +18,10 @@ use torii_proto::envoy::config::listener::v3::listener::{
 use torii_proto::envoy::config::listener::v3::{
     AdditionalAddress, FilterChain, FilterChainMatch, Listener,
 };
-use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
+use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::{
+    TcpProxy, UpstreamConnectMode,
+};
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use super::{TCP_FILTER, network_filter};
@@ -32,6 +34,9 @@ use crate::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot, endpoint, sta
 /// Number of endpoints to try per connection, because the remote client cannot know that an
 /// endpoint is down.
 const MAX_CONNECT_ATTEMPTS: u32 = 3;
+
+/// No cluster has this name, so Envoy closes the connection.
+const NO_CLUSTER: &str = "closed";
 
 /// Short, because the endpoints are in the same zone and several attempts must fit into the
 /// client's handshake timeout of about 10 s.
@@ -102,11 +107,21 @@ pub(crate) fn failover_listener(
     let tls = context::failover_server(mesh, port);
     let chains = port.clusters.iter().map(|(server_name, cluster)| {
         let stats = format!("failover_{}", ir::name::service_of_cluster(cluster));
+        let proxy = if port.closed.contains(cluster) {
+            tcp_proxy(&stats, NO_CLUSTER)
+        } else {
+            TcpProxy {
+                // By default, Envoy connects to the backend before it has verified the client.
+                upstream_connect_mode: UpstreamConnectMode::OnDownstreamTlsHandshake as i32,
+                max_early_data_bytes: wire::uint32(BUFFER_LIMIT),
+                ..tcp_proxy(&stats, cluster)
+            }
+        };
         FilterChain {
             filter_chain_match: sni_match(&[server_name.to_string()]),
             transport_socket: Some(tls.socket.clone()),
             transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
-            filters: vec![network_filter(TCP_FILTER, &tcp_proxy(&stats, cluster))],
+            filters: vec![network_filter(TCP_FILTER, &proxy)],
             ..FilterChain::default()
         }
     });

@@ -109,6 +109,7 @@ pub(super) fn port(input: ApiInput<'_>, report: &mut Diagnostics) -> Option<ir::
         clients: SecretName::failover_clients(&gateway.mesh),
         limits: tls::limits(&input.policies.matched),
         clusters: imbl::OrdMap::new(),
+        closed: Vec::new(),
     })
 }
 
@@ -322,8 +323,7 @@ fn remote_endpoints(
 
 /// Turns the cluster and the local endpoints of a Service port into those behind the failover port.
 ///
-/// Without a healthy endpoint, Envoy closes a connection before its handshake, and the other zone
-/// retries a request that was not sent. If it tries a dead endpoint, the handshake may finish first. So
+/// Without a healthy endpoint, Envoy closes a connection at once, which fails the other zone's check. So
 /// panic mode is off, except with the default check of responses: a slow application can fail that in
 /// every zone, and the other zones then still send requests here.
 pub(super) fn offered_parts(
