@@ -252,6 +252,7 @@ fn render_gateway_for(view: &GatewayView, features: &DataplaneFeatures) -> Rende
     let input = PerProxyInput {
         log_pipe: features.log_pipe.clone(),
         extra_addresses: Arc::clone(&features.extra_listen_addresses),
+        host_addresses: Arc::clone(&features.host_addresses),
         system_ca: features.system_ca.clone(),
         telemetry: features.telemetry.clone(),
         ..PerProxyInput::new(view.proxy.clone())

@@ -147,6 +147,9 @@ pub struct Proxy {
     pub source: Source,
     /// The addresses that each listener binds, primary first. If empty, no listener is served.
     pub addresses: Vec<IpAddr>,
+    /// The only address of the failover port. `None` if it has all of `addresses`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failover_address: Option<IpAddr>,
     /// The access log of HTTP requests.
     #[serde(skip_serializing_if = "is_default")]
     pub http_log: Option<AccessLog>,

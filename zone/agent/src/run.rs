@@ -216,7 +216,7 @@ impl AgentFlags {
         request
             .dynamic_metadata
             .extend(host_check::excluded_ports_metadata());
-        if proxy.outbound_port.is_some() {
+        if proxy.outbound_port.is_some() || !self.extra_listen_address.is_empty() {
             request
                 .dynamic_metadata
                 .extend([host_check::host_addresses_metadata()]);

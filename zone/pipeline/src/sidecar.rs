@@ -180,6 +180,7 @@ fn translator<'a>(
     let host = ProxyHost {
         log_pipe: features.log_pipe.as_deref(),
         system_ca: features.system_ca.as_deref(),
+        addresses: &features.host_addresses,
         agent: &features.telemetry,
     };
     SidecarTranslator::new(view, host, report)

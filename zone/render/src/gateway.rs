@@ -188,8 +188,13 @@ pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot
     {
         snapshot.insert(TypeUrl::Listener, resource);
     }
+    let failover_addresses = proxy
+        .failover_address
+        .as_ref()
+        .map_or(&proxy.addresses[..], std::slice::from_ref);
     if let Some(port) = &gateway.failover_port
-        && let Some(resource) = zone_proxy::failover_listener(port, &gateway.mesh, &proxy.addresses)
+        && let Some(resource) =
+            zone_proxy::failover_listener(port, &gateway.mesh, failover_addresses)
     {
         snapshot.insert(TypeUrl::Listener, resource);
     }

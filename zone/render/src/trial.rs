@@ -127,6 +127,7 @@ pub fn render_chains(chains: Vec<ir::Chain>) -> Option<Arc<XdsResource>> {
     let proxy = ir::Proxy {
         source,
         addresses: vec![ADDRESS.parse().ok()?],
+        failover_address: None,
         http_log: None,
         tcp_log: None,
         tracing: None,

@@ -97,6 +97,7 @@ impl Engine {
                             identity: identity(),
                             log_pipe: input.features.log_pipe,
                             extra_addresses: input.features.extra_listen_addresses,
+                            host_addresses: input.features.host_addresses,
                             system_ca: input.features.system_ca,
                             telemetry: input.features.telemetry,
                             proxy: view.proxy,

@@ -31,6 +31,8 @@ pub struct GatewayProxy {
     pub id: ProxyId,
     /// `networking.address`, which the listeners bind to.
     pub address: String,
+    /// `networking.advertisedAddress`, if it is an IP address.
+    pub advertised_address: Option<IpAddr>,
     /// `networking.gateway.tags`.
     pub tags: Tags,
     /// The Kubernetes namespace of the pod, if any.
@@ -272,6 +274,7 @@ impl IndexedDataplane {
                         .and_then(|service| tags::service_namespace(service))
                         .or_else(|| resource.label(label::NAMESPACE))
                         .map(str::to_owned),
+                    advertised_address: networking.advertised_address.parse().ok(),
                     is_pod: resource.label(label::CLUSTER).is_some(),
                     workload: resource.label(label::WORKLOAD).map(str::to_owned),
                     admin_port: admin_port(&networking),

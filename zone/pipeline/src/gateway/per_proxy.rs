@@ -35,6 +35,8 @@ pub struct PerProxyInput {
     pub log_pipe: Option<Arc<str>>,
     /// Additional listen addresses.
     pub extra_addresses: Arc<[IpAddr]>,
+    /// The addresses of the proxy's host. Empty if they are unknown.
+    pub host_addresses: Arc<[IpAddr]>,
     /// Path of the file with the CA certificates that the proxy's host trusts.
     pub system_ca: Option<Arc<str>>,
     /// The settings of the data plane agent for metrics and collectors.
@@ -50,6 +52,7 @@ impl PerProxyInput {
             identity: None,
             log_pipe: None,
             extra_addresses: Arc::default(),
+            host_addresses: Arc::default(),
             system_ca: Some(DEFAULT_SYSTEM_CA.into()),
             telemetry: AgentTelemetry::ASSUMED,
         }
@@ -238,6 +241,7 @@ impl CachedProxy {
         let host = ProxyHost {
             log_pipe: input.log_pipe.as_deref(),
             system_ca: input.system_ca.as_deref(),
+            addresses: &input.host_addresses,
             agent: &input.telemetry,
         };
         let proxy = proxies.translate(&input.proxy, &input.extra_addresses, host, &mut report);
@@ -280,5 +284,6 @@ impl CachedProxy {
             && self.input.system_ca == input.system_ca
             && self.input.telemetry == input.telemetry
             && self.input.extra_addresses == input.extra_addresses
+            && self.input.host_addresses == input.host_addresses
     }
 }

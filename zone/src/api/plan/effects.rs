@@ -199,6 +199,7 @@ impl ZonePlanner {
             Some(features) => PerProxyInput {
                 log_pipe: features.log_pipe,
                 extra_addresses: features.extra_listen_addresses,
+                host_addresses: features.host_addresses,
                 system_ca: features.system_ca,
                 telemetry: features.telemetry,
                 ..assumed

@@ -57,8 +57,15 @@ impl ProxyTranslator {
             .as_ref()
             .and_then(|backend| access_log::for_gateway(&described, backend, report))
             .unzip();
+        // Other zones use only the advertised address. Behind NAT, the host does not have it.
+        let failover_address = proxy.advertised_address.filter(|address| {
+            self.failover_port.is_some()
+                && addresses.iter().any(IpAddr::is_unspecified)
+                && host.addresses.contains(address)
+        });
         let mut node = ir::Proxy {
             source: dataplane.field("networking"),
+            failover_address,
             addresses,
             http_log,
             tcp_log,

@@ -20,6 +20,8 @@ pub struct ProxyHost<'a> {
     pub log_pipe: Option<&'a str>,
     /// Path of the file with the CA certificates that the host trusts.
     pub system_ca: Option<&'a str>,
+    /// Its addresses when the agent started. Empty if they are unknown.
+    pub addresses: &'a [IpAddr],
     /// The other settings.
     pub agent: &'a AgentTelemetry,
 }
@@ -29,6 +31,7 @@ impl ProxyHost<'static> {
     pub const ASSUMED: Self = Self {
         log_pipe: Some("<access log pipe>"),
         system_ca: Some("<system CA file>"),
+        addresses: &[],
         agent: &AgentTelemetry::ASSUMED,
     };
 }
