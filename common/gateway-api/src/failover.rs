@@ -17,7 +17,6 @@ use torii_resource::kinds::{FailoverPort, OfferedService};
 use torii_resource::{ResourceKey, hostname};
 
 use crate::backend::RouteBackends;
-use crate::backend_tls::TlsPolicyTable;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
 use crate::edge::{AttachedPolicy, GlobalTraffic, PolicyLevel};
@@ -304,11 +303,7 @@ impl FailoverTable {
 }
 
 /// Returns why a Service port or host cannot fail over, as the end of a sentence about it.
-pub(crate) fn why_unsupported(
-    used: &ServicePortUse,
-    objects: &ApiObjects,
-    policies: &TlsPolicyTable,
-) -> Option<&'static str> {
+pub(crate) fn why_unsupported(used: &ServicePortUse, objects: &ApiObjects) -> Option<&'static str> {
     let service = objects.services.find(&used.service, false);
     if used.scope == FailoverScope::Excluded {
         Some("is not used by a global route")
@@ -316,8 +311,6 @@ pub(crate) fn why_unsupported(
         Some("is used by a UDPRoute")
     } else if service.is_some_and(|service| service.spec.external_name.is_some()) {
         Some("is outside the zones")
-    } else if used.tls_policy.is_some() || policies.of_service(&used.service).next().is_some() {
-        Some("has a BackendTLSPolicy")
     } else {
         None
     }
@@ -397,7 +390,7 @@ impl RouteBackends<'_, '_> {
             .map(|input| input(used.service.clone()));
         self.reader.inputs.extend(inputs);
         let objects = self.reader.objects;
-        why_unsupported(used, objects, self.policies).is_none()
+        why_unsupported(used, objects).is_none()
             && self.parents.iter().all(|parent| {
                 let offers = objects.failover.offers(&parent.gateway, used);
                 offers.is_some_and(|(_, offers)| !offers.is_empty())

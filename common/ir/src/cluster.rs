@@ -182,6 +182,9 @@ pub struct ServiceTls {
     /// The certificate that the proxy presents.
     #[serde(skip_serializing_if = "is_default")]
     pub client_certificate: Option<SecretName>,
+    /// Whether ALPN names HTTP/2 on every connection. Envoy does that by itself only for its own requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub offers_http2: bool,
 }
 
 /// mTLS to another proxy (gateway-xds §4.6).

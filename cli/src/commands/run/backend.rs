@@ -204,11 +204,6 @@ impl Backend {
         Ok(documents)
     }
 
-    /// Returns whether the application has TLS.
-    pub(super) fn has_tls(&self) -> bool {
-        self.scheme == Scheme::Https
-    }
-
     fn references(&self) -> Vec<Value> {
         let prefix = if self.scheme == Scheme::H2c {
             "h2c://"

@@ -169,11 +169,6 @@ impl SiteArgs {
             return Ok(None);
         };
         let to = self.backend.resolve()?;
-        if self.failover && to.has_tls() {
-            return Err(Failure::Usage(
-                "--failover needs an application without TLS: change --to".to_owned(),
-            ));
-        }
         let certificate = match (self.cert.clone().zip(self.key.clone()), self.acme.clone()) {
             (None, None) if !from.has_tls && self.http_port.is_none() => None,
             _ if !from.has_tls => {
@@ -423,7 +418,6 @@ mod tests {
     fn invalid_flags_name_their_fix() {
         for (line, expected) in [
             ("--from=https://10.0.0.1 --to=a:1", "expected a DNS name"),
-            ("--from=a.test --to=https://a --failover", "without TLS"),
             ("--from=a.test/shop --to=a:1", "without a path"),
             ("--from=a.test --to=:3000", "localhost:3000"),
             ("--from=a.test --to=a:65536", "host and port"),

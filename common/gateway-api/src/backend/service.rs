@@ -19,7 +19,7 @@ pub(crate) fn resolve_service(
 ) -> Option<ResolvedService> {
     let local = local_service(used, objects, policies);
     let table = &objects.failover;
-    if !table.gateways.contains_key(gateway) || why_unsupported(used, objects, policies).is_some() {
+    if !table.gateways.contains_key(gateway) || why_unsupported(used, objects).is_some() {
         return local;
     }
     if used.is_host() || objects.services.find(&used.service, false).is_some() {

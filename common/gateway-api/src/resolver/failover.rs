@@ -333,7 +333,7 @@ impl GatewayResolver {
         if failover.sends() {
             for used in backends.services.keys() {
                 if used.scope != FailoverScope::Excluded
-                    && let Some(why) = why_unsupported(used, &self.objects, &self.policies)
+                    && let Some(why) = why_unsupported(used, &self.objects)
                 {
                     all.insert(format!("{used} {why}"));
                 }

@@ -369,16 +369,24 @@ availableServices: [{mesh: default, instances: 1, tags: {kuma.io/service: cart_n
 }
 
 #[test]
-fn service_with_backend_tls_policy_stays_in_its_zone_and_is_named() {
+fn service_with_backend_tls_policy_fails_over_and_is_offered_with_tls() {
     let mut zone = Zone::new();
+    let before = (zone.priorities("app"), zone.offered());
     zone.put("type: BackendTLSPolicy\nname: tls.ns\nspec: {targetRefs: [{group: '', kind: Service, name: app}], validation: {hostname: app.example.com, wellKnownCACertificates: System}}");
-    assert_eq!(zone.priorities("app"), "local");
-    assert!(zone.offered().is_empty());
-    assert!(
-        zone.fault().ends_with("ns/app:80 has a BackendTLSPolicy"),
-        "{}",
-        zone.fault()
-    );
+    assert_eq!((zone.priorities("app"), zone.offered()), before);
+    let gateway = zone.ir();
+    let offered = gateway
+        .failover_port
+        .as_ref()
+        .unwrap()
+        .clusters
+        .values()
+        .next()
+        .unwrap();
+    assert!(matches!(
+        gateway.clusters[offered].upstream,
+        torii_ir::Upstream::Service { tls: Some(_), .. }
+    ));
 }
 
 #[test]

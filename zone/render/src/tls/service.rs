@@ -19,7 +19,7 @@ use crate::tls::context::{self, TlsSocket};
 use crate::tls::secret;
 
 /// Builds the socket of a BackendTLSPolicy. `system_ca` is the path of the trust store on the proxy's
-/// host. ALPN is not set, so Envoy offers the cluster's HTTP version.
+/// host. Without ALPN, Envoy offers the cluster's HTTP version.
 pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
     let is_address = |name: &str| name.parse::<IpAddr>().is_ok();
     let dns_names = tls.dns_names.iter().map(|name| {
@@ -47,6 +47,11 @@ pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
     let certificates = tls.client_certificate.iter();
     let message = UpstreamTlsContext {
         common_tls_context: Some(CommonTlsContext {
+            alpn_protocols: tls
+                .offers_http2
+                .then(|| "h2".to_owned())
+                .into_iter()
+                .collect(),
             tls_params: Some(context::external_client_parameters()),
             tls_certificate_sds_secret_configs: certificates
                 .map(context::sds_secret_config)

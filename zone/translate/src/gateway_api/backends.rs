@@ -87,6 +87,7 @@ pub(crate) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
 pub(super) fn local_cluster_name(port: &ServicePortUse) -> Arc<str> {
     let service = port.mesh_name();
     let destination = Tags::from([(SERVICE.to_owned(), service.clone())]);
-    let variant = Tags::from([("failover".to_owned(), "local".to_owned())]);
+    let mut variant = super::failover::tls_variant(port);
+    variant.insert("failover".to_owned(), "local".to_owned());
     name::cluster(&service, &destination, &variant).into()
 }

@@ -73,10 +73,9 @@ fn update_offered(
     };
     let name = backends::local_cluster_name(used);
     let parts = failover::of(input.view).and_then(|_| {
-        let (used, service) = input
-            .gateway
-            .uses_of(used)
-            .find(|(_, backend)| backend.is_offered)?;
+        let (used, service) = input.gateway.uses_of(used).find(|(other, backend)| {
+            backend.is_offered && failover::tls_variant(other) == failover::tls_variant(used)
+        })?;
         let destination = &backends::destination(&BackendTarget::Service(used.clone()))?;
         let spec = spec(input, &name, destination, service_info(service), used.usage)?;
         // The cluster of the routes reports the same problems.

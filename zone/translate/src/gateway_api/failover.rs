@@ -66,15 +66,31 @@ pub(super) fn of_rule<'a>(
     })
 }
 
-/// Returns the server name of a Service port, which is the one that a zone ingress knows it by.
+/// Returns what decides the TLS to a backend, besides its name and port. Uses that differ in it must not
+/// share a server name, because the zone that has the endpoint makes that handshake.
+pub(super) fn tls_variant(used: &ServicePortUse) -> Tags {
+    let mut variant = Tags::new();
+    if let Some(policy) = &used.tls_policy {
+        variant.insert("tls".to_owned(), policy.name.clone());
+    }
+    if used.usage == BackendUse::TlsPassthrough {
+        variant.insert("passthrough".to_owned(), "true".to_owned());
+    }
+    variant
+}
+
+/// Returns the server name of a Service port. Without a [variant](tls_variant), it is the one that a zone
+/// ingress knows it by.
 pub(super) fn server_name(input: ApiInput<'_>, used: &ServicePortUse) -> Option<String> {
     let mut name = used.mesh_name();
+    let mut variant = tls_variant(used);
     // The name of a pool can be too long for a server name.
-    if name.contains(ir::name::POOL_SEPARATOR) {
+    if name.contains(ir::name::POOL_SEPARATOR) || !variant.is_empty() {
+        variant.insert("kind".to_owned(), "Host".to_owned());
         name = crate::upstream::name::cluster(
             "pool",
             &Tags::from([(SERVICE.to_owned(), name)]),
-            &Tags::from([("kind".to_owned(), "Host".to_owned())]),
+            &variant,
         );
     }
     sni::sni(&name, &Tags::new(), &input.gateway.mesh).ok()
@@ -349,6 +365,14 @@ pub(super) fn offered_parts(
         set_check(used, probe, &mut cluster);
     } else {
         add_default_check(used, &mut cluster);
+    }
+    if let Upstream::Service { tls: Some(tls), .. }
+    | Upstream::External {
+        service_tls: Some(tls),
+        ..
+    } = &mut cluster.upstream
+    {
+        Arc::make_mut(tls).offers_http2 = cluster.protocol == ir::Protocol::Http2;
     }
     let is_external = matches!(cluster.upstream, Upstream::External { .. });
     ClusterParts {

@@ -118,6 +118,7 @@ fn translate_tls(input: ApiInput<'_>, tls: &ResolvedBackendTls) -> ir::ServiceTl
         dns_names: tls.dns_names.clone(),
         uris: tls.uris.clone(),
         client_certificate: client_certificate.map(certificate_name),
+        offers_http2: false,
     }
 }
 
