@@ -213,6 +213,10 @@ kinds:
     - {base: {maxRequestSize: 1Mi, <<: *exemptions}, alone: *exempt-parts}
 
   ClientTrafficPolicy:
+    - base: {tracing: {endpoint: "192.0.2.9:4317"}}
+      set:
+        tracing.endpoint: http://192.0.2.9:4318
+        tracing.percent: 10
     - set:
         accessLog.path: /var/log/access.log
         escapedSlashes: Reject

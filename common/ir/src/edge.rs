@@ -21,8 +21,8 @@ pub use access::{
     ID_TOKEN_HEADER, IdentityRule, JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
 };
 pub use client::{
-    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, RequestRules, RouteDefaults, TlsVersion,
-    TrustedProxies, Underscores,
+    ClientSettings, ClientTracing, EscapedSlashes, FORWARDED_HEADERS, RequestRules, RouteDefaults,
+    TlsVersion, TrustedProxies, Underscores,
 };
 pub use guard::{Guards, PathGuard};
 pub use protection::{AccessCheck, Protection, RuleName};

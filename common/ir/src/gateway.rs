@@ -162,6 +162,9 @@ pub struct Proxy {
     /// Further access logs of filter chains, by [`Chain::log_key`].
     #[serde(skip_serializing_if = "is_default")]
     pub chain_logs: BTreeMap<String, Vec<AccessLog>>,
+    /// What replaces `tracing` on filter chains, by [`Chain::log_key`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub chain_tracing: BTreeMap<String, Tracing>,
     /// The collectors that only this proxy's settings refer to.
     #[serde(skip_serializing_if = "is_default")]
     pub collectors: Vec<Collector>,
@@ -171,6 +174,12 @@ pub struct Proxy {
 }
 
 impl Proxy {
+    /// Returns the tracing of an HTTP filter chain.
+    pub fn tracing_of(&self, chain: &Chain) -> Option<&Tracing> {
+        let of_proxy = self.tracing.as_ref();
+        self.chain_tracing.get(&chain.log_key()).or(of_proxy)
+    }
+
     /// Returns all access logs of a filter chain.
     pub fn logs(&self, chain: &Chain) -> Vec<AccessLog> {
         let first = match chain.traffic {

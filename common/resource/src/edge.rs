@@ -59,7 +59,9 @@ pub use global_traffic::{
 pub use key_set::{IssuerProtocol, KeyServer, KeySetSource};
 pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
 pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
-pub use requests::{ACCESS_LOG_FIELDS, GatewayAccessLog, GatewayRetry, GatewayTimeouts};
+pub use requests::{
+    ACCESS_LOG_FIELDS, GatewayAccessLog, GatewayRetry, GatewayTimeouts, GatewayTracing,
+};
 pub use responses::{
     CORSPolicy, CompressionPolicy, DirectResponse, Encoding, ErrorPage, ErrorPagePolicy,
     HTTPRouteFilter, MAX_PAGE_BYTES, MAX_RESPONSE_BYTES, Maintenance, PageSource, RegexRewrite,

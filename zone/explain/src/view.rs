@@ -211,8 +211,8 @@ fn telemetry_notes(
         .map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))
         .collect();
     if matches!(chain.traffic, Traffic::Http { .. }) {
-        // Only a MeshTrace has a collector of its own.
-        notes.extend(proxy.tracing.iter().filter_map(|tracing| {
+        // A TrafficTrace has no collector of its own.
+        notes.extend(proxy.tracing_of(chain).and_then(|tracing| {
             let collector = proxy
                 .collectors
                 .iter()

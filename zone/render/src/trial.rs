@@ -132,6 +132,7 @@ pub fn render_chains(chains: Vec<ir::Chain>) -> Option<Arc<XdsResource>> {
         tcp_log: None,
         tracing: None,
         chain_logs: [].into(),
+        chain_tracing: [].into(),
         collectors: Vec::new(),
         metrics: Vec::new(),
     };

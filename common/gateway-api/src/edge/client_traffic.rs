@@ -73,6 +73,7 @@ impl ResolvedClientTraffic {
                 max_tls: first.max_tls.or(second.max_tls),
                 route_defaults,
                 access_log: first.access_log.or(second.access_log),
+                tracing: first.tracing.or(second.tracing),
                 origins: Vec::new(),
                 sets_forwarded_headers: false,
                 omits_forwarded_host: false,
@@ -143,6 +144,7 @@ impl PolicyReader<'_, '_> {
             max_tls: tls.max_version.map(version),
             route_defaults: self.route_defaults(&timeouts, spec.retry).map(Arc::new),
             access_log: spec.access_log.and_then(|log| self.access_log(&log)),
+            tracing: spec.tracing.and_then(|tracing| self.tracing(&tracing)),
             ..ir::ClientSettings::default()
         };
         Ok(ResolvedClientTraffic {
@@ -191,13 +193,38 @@ impl PolicyReader<'_, '_> {
         })
     }
 
-    /// Leaves out a tenant's log file, which admission lets pass in the objects of a cluster. The rest of
-    /// the policy applies, because an invalid one could close its listeners.
-    fn access_log(&mut self, log: &spec::GatewayAccessLog) -> Option<Arc<AccessLog>> {
+    /// Returns whether the logs and traces may go where the policy says. Admission lets a tenant's file or
+    /// collector pass in the objects of a cluster. The rest of the policy applies, because an invalid one could
+    /// close its listeners.
+    fn may_export(&mut self) -> bool {
         let files = log_files(self.resource);
-        if spec::is_tenant(self.resource) && !files.is_empty() {
-            let failure = ApiFailure::new("RefNotPermitted", files.to_string());
-            self.warnings.push(resolved_refs(&[failure]));
+        if !spec::is_tenant(self.resource) || files.is_empty() {
+            return true;
+        }
+        let warning = resolved_refs(&[ApiFailure::new("RefNotPermitted", files.to_string())]);
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+        false
+    }
+
+    fn tracing(&mut self, tracing: &spec::GatewayTracing) -> Option<Arc<ir::ClientTracing>> {
+        if !self.may_export() {
+            return None;
+        }
+        let collector = tracing.collector()?;
+        Some(Arc::new(ir::ClientTracing {
+            source: self.source.resource.field("spec.tracing"),
+            host: collector.endpoint.host,
+            port: collector.endpoint.port,
+            tls: collector.tls,
+            path: collector.path,
+            per_million: tracing.per_million()?,
+        }))
+    }
+
+    fn access_log(&mut self, log: &spec::GatewayAccessLog) -> Option<Arc<AccessLog>> {
+        if !self.may_export() {
             return None;
         }
         let fields = spec::ACCESS_LOG_FIELDS

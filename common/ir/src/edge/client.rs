@@ -85,6 +85,27 @@ pub struct ClientSettings {
     /// Translation adds it to the [logs of each proxy](crate::Proxy::chain_logs).
     #[serde(skip_serializing_if = "is_default")]
     pub access_log: Option<Arc<AccessLog>>,
+    /// Translation turns it into the [tracing of each proxy](crate::Proxy::chain_tracing).
+    #[serde(skip_serializing_if = "is_default")]
+    pub tracing: Option<Arc<ClientTracing>>,
+}
+
+/// The OpenTelemetry collector of a ClientTrafficPolicy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientTracing {
+    /// The policy's field.
+    pub source: Source,
+    /// A DNS name, or an IP address without brackets.
+    pub host: String,
+    /// Not 0.
+    pub port: u16,
+    /// Whether to connect with TLS.
+    pub tls: bool,
+    /// The path for OTLP over HTTP. Empty for gRPC.
+    pub path: String,
+    /// How many of a million requests start a trace.
+    pub per_million: u32,
 }
 
 /// The values for the routes of a chain. A rule and the targetRef policies override them, and they

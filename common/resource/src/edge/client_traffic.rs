@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::bypass::{IntendedBypass, check_bypasses};
 use super::values::size;
-use super::{GatewayAccessLog, GatewayRetry, GatewayTimeouts, NameRef, TargetReference};
+use super::{
+    GatewayAccessLog, GatewayRetry, GatewayTimeouts, GatewayTracing, NameRef, TargetReference,
+};
 use crate::json_kind::IntOrString;
 use crate::validation::FieldChecker;
 
@@ -63,6 +65,9 @@ pub struct ClientTrafficPolicy {
     /// Logs each request as JSON. Write `accessLog: {}` for standard output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_log: Option<GatewayAccessLog>,
+    /// Sends a span for each HTTP request to an OpenTelemetry collector.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tracing: Option<GatewayTracing>,
 }
 
 /// The proxies in front of a gateway.
@@ -289,6 +294,7 @@ impl ClientTrafficPolicy {
             self.access_log.as_ref(),
             GatewayAccessLog::check,
         );
+        checker.optional("tracing", self.tracing.as_ref(), GatewayTracing::check);
         // The redirect of a path that starts with two slashes would lead to another host.
         checker.reject_if(
             self.merge_slashes == Some(false)

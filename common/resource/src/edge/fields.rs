@@ -100,6 +100,7 @@ const CLIENT_TRAFFIC: &[Declaration] = &[
     field("timeouts.upload", Setting),
     field("retry", Setting),
     field("accessLog", Setting),
+    field("tracing", Setting),
 ];
 
 const COMPRESSION: &[Declaration] = &[

@@ -1,9 +1,10 @@
-//! The timeouts, retries and access log of a ClientTrafficPolicy.
+//! The timeouts, retries, access log and tracing of a ClientTrafficPolicy.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::json_kind::GoDuration;
+use crate::json_kind::{GoDuration, IntOrString};
+use crate::kinds::collector_address::{CollectorEndpoint, CollectorUrl};
 use crate::validation::FieldChecker;
 
 const DAY_MILLIS: i64 = 86_400_000;
@@ -74,6 +75,65 @@ pub struct GatewayAccessLog {
     /// `/dev/stdout` (the default), or an absolute path on each proxy's host that ends in `access.log`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+}
+
+/// Traces that are sent to an OpenTelemetry collector.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct GatewayTracing {
+    /// `HOST:PORT` for OTLP over gRPC, or an `http` or `https` URL for OTLP over HTTP. A URL without a path
+    /// gets `/v1/traces`. Required.
+    pub endpoint: String,
+    /// The share of requests that start a trace, from 0 to 100. Write a fraction as a string. Defaults to 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub percent: Option<IntOrString>,
+}
+
+impl GatewayTracing {
+    /// Returns the collector, or `None` if `endpoint` is invalid. The path is empty for gRPC.
+    pub fn collector(&self) -> Option<CollectorUrl> {
+        if !self.endpoint.contains("://") {
+            let endpoint =
+                CollectorEndpoint::parse(&self.endpoint, Some(CollectorEndpoint::OTLP_PORT))?;
+            return Some(CollectorUrl {
+                tls: false,
+                endpoint,
+                path: String::new(),
+            });
+        }
+        if self.endpoint.contains('@') {
+            return None;
+        }
+        let mut url = CollectorUrl::parse(&self.endpoint)?;
+        if url.path == "/" {
+            "/v1/traces".clone_into(&mut url.path);
+        }
+        Some(url)
+    }
+
+    /// Returns how many of a million requests start a trace, or `None` if `percent` is invalid.
+    pub fn per_million(&self) -> Option<u32> {
+        let percent = self
+            .percent
+            .as_ref()
+            .map_or(Some(100.0), IntOrString::to_f64)?;
+        (0.0..=100.0)
+            .contains(&percent)
+            .then(|| (percent * 10_000.0).round() as u32)
+    }
+
+    pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        checker.reject_if(
+            self.collector().is_none(),
+            "endpoint",
+            "must be HOST:PORT, or an http or https URL without a user",
+        );
+        checker.reject_if(
+            self.per_million().is_none(),
+            "percent",
+            "must be a number from 0 to 100",
+        );
+    }
 }
 
 impl GatewayTimeouts {

@@ -2569,6 +2569,19 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              tracing:
+                description: Sends a span for each HTTP request to an OpenTelemetry collector.
+                properties:
+                  endpoint:
+                    description: "`HOST:PORT` for OTLP over gRPC, or an `http` or `https` URL for OTLP over HTTP. A URL without a path gets `/v1/traces`. Required."
+                    type: string
+                  percent:
+                    description: >-
+                      The share of requests that start a trace, from 0 to 100. Write a fraction as a
+                      string. Defaults to 100.
+                    x-kubernetes-int-or-string: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               upgrades:
                 description: >-
                   The protocols that `Upgrade` may name, at most 32. Others get 403. Defaults to

@@ -23,6 +23,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
     ClusterSpecifier, WeightedCluster,
 };
 use torii_proto::envoy::google::protobuf::BoolValue;
+use torii_proto::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 
 use crate::cluster::STREAM_WINDOW;
 use crate::gateway::{client, request_rules};
@@ -87,6 +88,17 @@ pub(super) fn http(
     request_rules::apply(&chain.client, context.gateway.http, &mut manager);
     if context.gateway.http.is_transparent {
         manager.stream_flush_timeout = wire::millis(FLUSH_TIMEOUT_MILLIS);
+        if let Some(tracing) = &mut manager.tracing {
+            // Envoy would call every span `ingress`.
+            "%REQ(:METHOD)% %ROUTE_NAME%".clone_into(&mut tracing.operation);
+            // A query can have a token.
+            tracing.custom_tags.push(CustomTag {
+                tag: "http.url".to_owned(),
+                r#type: Some(custom_tag::Type::Value(
+                    "%REQ(:SCHEME)%://%REQ(:AUTHORITY)%%PATH(NQ)%".to_owned(),
+                )),
+            });
+        }
         // Despite its name, this passes on all interim responses, such as Early Hints.
         manager.proxy_100_continue = true;
         let http1 = manager.http_protocol_options.get_or_insert_default();
@@ -167,7 +179,7 @@ fn connection_manager(
     HttpConnectionManager {
         stat_prefix: stats::name(&context.gateway.service),
         access_log: context.logs.iter().map(access_log::logger).collect(),
-        tracing: context.proxy.tracing.as_ref().map(tracing::tracing),
+        tracing: context.proxy.tracing_of(chain).map(tracing::tracing),
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(wire::ads()),
             route_config_name: routes.to_owned(),

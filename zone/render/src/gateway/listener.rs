@@ -92,7 +92,11 @@ fn render_socket(
         match &chain.traffic {
             Traffic::Http { route_table } => {
                 routes.push(route_table.clone());
-                clusters.extend(proxy.tracing.iter().map(|tracing| tracing.cluster.clone()));
+                clusters.extend(
+                    proxy
+                        .tracing_of(chain)
+                        .map(|tracing| tracing.cluster.clone()),
+                );
             }
             Traffic::Tcp(route) => {
                 let targets = route.backends.iter().map(|backend| &backend.target);

@@ -11,8 +11,8 @@ use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 use torii_resource::{ResourceKey, kinds};
 
 use crate::gateway::telemetry::GatewayTelemetry;
-use crate::policy::access_log;
 use crate::policy::telemetry::{ProxyHost, TelemetryProxy};
+use crate::policy::{access_log, tracing};
 
 /// The settings of a gateway group that are completed for each proxy.
 #[derive(Debug, Default, PartialEq)]
@@ -71,12 +71,14 @@ impl ProxyTranslator {
             tcp_log,
             tracing: None,
             chain_logs: BTreeMap::new(),
+            chain_tracing: BTreeMap::new(),
             collectors: Vec::new(),
             metrics: Vec::new(),
         };
         self.telemetry
             .apply(&described, self.trace.as_ref(), &mut node, report);
         for chain in self.served().flat_map(|listener| &listener.chains) {
+            tracing::add_to_chain(&described, chain, &mut node, report);
             if let Some(log) = chain.client.access_log.as_deref() {
                 // The chains of one listener share their key.
                 let logs = node.chain_logs.entry(chain.log_key()).or_default();

@@ -9,9 +9,10 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Mesh;
+use torii_resource::kinds::collector_address::CollectorEndpoint;
 use torii_resource::targetref::MatchedPolicies;
 
-use crate::policy::telemetry::TelemetryProxy;
+use crate::policy::telemetry::{TelemetryProxy, report_error, report_note};
 
 use legacy::Tracer;
 use mesh::ProxyTracing;
@@ -59,6 +60,72 @@ impl<'a> SidecarTracing<'a> {
             Some(tracing) => Some(tracing.for_sidecar(direction)),
             None => self.legacy?.settings(service, direction),
         }
+    }
+}
+
+/// Adds the tracing of a chain's ClientTrafficPolicy to `node`, which already has that of Kuma's policies.
+pub(crate) fn add_to_chain(
+    proxy: &TelemetryProxy<'_>,
+    chain: &ir::Chain,
+    node: &mut ir::Proxy,
+    report: &mut Diagnostics,
+) {
+    let (Some(wanted), ir::Traffic::Http { .. }) =
+        (chain.client.tracing.as_deref(), &chain.traffic)
+    else {
+        return;
+    };
+    let endpoint = CollectorEndpoint {
+        host: wanted.host.clone(),
+        port: wanted.port,
+    };
+    let cluster = format!(
+        "{}{}",
+        ir::name::MESH_TRACE_PREFIX,
+        wanted.source.resource.name
+    );
+    let mut collector = match proxy.collector(&wanted.source, cluster, &endpoint) {
+        Ok(collector) => collector,
+        Err(reason) => return report_error(&wanted.source, reason, report),
+    };
+    collector.http2 = wanted.path.is_empty();
+    if wanted.tls {
+        let Some(system_ca) = proxy.host.system_ca else {
+            return report_error(
+                &wanted.source,
+                "needs TLS, but the proxy's host has no CA certificates: install them",
+                report,
+            );
+        };
+        collector.tls = true;
+        collector.trusted_ca = Some(system_ca.into());
+    }
+    if let Some(other) = &node.tracing {
+        let reason = format!(
+            "is overridden by {} on the listeners of that policy",
+            wanted.source.resource
+        );
+        report_note(&other.source, &reason, report);
+    }
+    let scheme = if wanted.tls { "https" } else { "http" };
+    let tracing = ir::Tracing {
+        source: wanted.source.clone(),
+        cluster: collector.cluster.clone(),
+        sampling: None,
+        // Any client can send `x-client-trace-id`.
+        client_sampling: Some(0.0),
+        random_sampling: Some(f64::from(wanted.per_million) / 10_000.0),
+        sampling_sources: Vec::new(),
+        single_span: false,
+        tags: Vec::new(),
+        provider: ir::TracingProvider::OpenTelemetry {
+            service: proxy.service.to_owned(),
+            url: (!collector.http2).then(|| format!("{scheme}://{endpoint}{}", wanted.path)),
+        },
+    };
+    node.chain_tracing.insert(chain.log_key(), tracing);
+    if !node.collectors.contains(&collector) {
+        node.collectors.push(collector);
     }
 }
 
