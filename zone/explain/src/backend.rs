@@ -76,7 +76,7 @@ pub(crate) fn traces(
 }
 
 /// Returns [`BackendTrace::zone`]. `fails` returns whether the traffic to an endpoint is known to fail.
-pub(crate) fn failover_zone(
+pub fn failover_zone(
     cluster: &ir::Cluster,
     endpoints: Option<&ir::Endpoints>,
     fails: impl Fn(&ir::Endpoint) -> bool,

@@ -47,6 +47,7 @@ mod traffic_policies;
 mod truncate;
 mod view;
 
+pub use backend::failover_zone;
 pub use observations::{EndpointFailure, Observations, RouteFailure};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
 pub use outcome::{Evaluation, RuleId, backend_name, evaluate_request, rules};

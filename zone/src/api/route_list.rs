@@ -31,6 +31,7 @@ impl ProxyQueryHandler {
         let end = query.offset.saturating_add(query.size.min(MAX_PAGE_SIZE));
         let page = query.offset as usize..end as usize;
         let health = self.endpoint_health.clone();
+        let backends = self.engine.status().borrow().backends.clone();
         let rollout = self.engine.rollout_of(&id);
         let list = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
             let gateway =
@@ -39,6 +40,9 @@ impl ProxyQueryHandler {
             list.rollout = rollout;
             for route in &mut list.routes {
                 add_backend_health(&mut route.backends, &health, &id);
+                for trace in &mut route.backends {
+                    backends.describe(&id, &gateway, trace);
+                }
             }
             list
         });

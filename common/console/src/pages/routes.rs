@@ -171,13 +171,22 @@ pub(super) fn backend_name(backend: &BackendTrace) -> String {
     }
 }
 
-/// Returns whether a zone reports a failure of the backend or of one of its endpoints.
+/// Returns whether a zone reports a failure of the backend, or of an endpoint that still gets its requests.
 pub(super) fn is_failing(backend: &BackendTrace) -> bool {
-    backend.problem.is_some()
-        || backend
-            .addresses
-            .iter()
-            .any(|endpoint| endpoint.answers == Some(false))
+    let has_failing = first_endpoints(backend).any(|endpoint| endpoint.answers == Some(false));
+    backend.problem.is_some() || backend.zone.is_empty() && has_failing
+}
+
+/// Returns the zone's own endpoints of a backend, or else those of other zones.
+fn first_endpoints(backend: &BackendTrace) -> impl Iterator<Item = &EndpointTrace> {
+    let has_local = backend
+        .addresses
+        .iter()
+        .any(|endpoint| endpoint.zone.is_empty());
+    backend
+        .addresses
+        .iter()
+        .filter(move |endpoint| endpoint.zone.is_empty() == has_local)
 }
 
 /// Returns a backend of a group's first zone as each of its zones sees it, failing ones first.
@@ -216,7 +225,7 @@ fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, Stri
             format!(
                 "{}: {}",
                 zone_routes.zone,
-                count(backend.addresses.len(), "endpoint", "endpoints")
+                count(first_endpoints(backend).count(), "endpoint", "endpoints")
             )
         }
     });

@@ -215,7 +215,7 @@ fn ingress_table(request: &PageRequest, ingresses: &[Ingress<'_>]) -> Markup {
     let (shown, pager) = paged(request, "ingresses", 10, ingresses);
     html! {
         @if shown.is_empty() {
-            (empty("No zone ingresses", "To send traffic between zones, enable mTLS on a mesh and run a zone ingress in each zone."))
+            (empty("No zone ingresses", "Only mesh services need one to reach another zone. The failover of a Gateway does not."))
         } @else {
             table {
                 thead { tr { th { "Ingress" } th { "Zone" } th { "Reached" } th.number { "Services" } } }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api_types::explain::{BackendProblem, BackendTrace};
 use torii_api_types::status::{ProblemCode, wire_name};
 use torii_index::{FaultScope, ProxyId};
 use torii_ir::{self as ir, Endpoint};
@@ -38,6 +39,15 @@ enum Verdict<'a> {
 enum Cause<'a> {
     Lookup(&'a Lookup),
     Endpoints(&'a DegradedService),
+}
+
+impl Cause<'_> {
+    fn reason(self) -> String {
+        match self {
+            Self::Lookup(lookup) => lookup.describe().1,
+            Self::Endpoints(degraded) => degraded.problem().reason,
+        }
+    }
 }
 
 impl BackendHealth {
@@ -98,10 +108,37 @@ impl BackendHealth {
         endpoint: &Endpoint,
     ) -> Option<String> {
         match self.endpoint(proxy, service, endpoint) {
-            Verdict::Failing(Cause::Lookup(lookup)) => Some(lookup.describe().1),
-            Verdict::Failing(Cause::Endpoints(degraded)) => Some(degraded.problem().reason),
+            Verdict::Failing(cause) => Some(cause.reason()),
             Verdict::Working(_) | Verdict::Unverified(_) => None,
         }
+    }
+
+    /// Adds the verdict on a backend of `proxy` to its description, and the zone that serves it instead.
+    pub(crate) fn describe(
+        &self,
+        proxy: &ProxyId,
+        gateway: &ir::Gateway,
+        trace: &mut BackendTrace,
+    ) {
+        let Some(cluster) = gateway.clusters.get(trace.cluster.as_str()) else {
+            return;
+        };
+        let endpoints = gateway.endpoints_of(&trace.cluster);
+        if let Verdict::Failing(cause) = self.backend(proxy, &cluster.service, &endpoints) {
+            trace
+                .problem
+                .get_or_insert_with(|| BackendProblem::new(cause.reason()));
+        }
+        let listed = gateway
+            .endpoints
+            .get(trace.cluster.as_str())
+            .map(|listed| &**listed);
+        trace.zone = torii_explain::failover_zone(cluster, listed, |endpoint| {
+            matches!(
+                self.endpoint(proxy, &cluster.service, endpoint),
+                Verdict::Failing(_)
+            )
+        });
     }
 
     /// Returns why most requests of a rule fail on a gateway, if they do. Without an index, any rule counts.

@@ -22,3 +22,24 @@ fn service_with_two_clusters_has_one_row() {
     let table = backends(&[&zone]).into_string();
     assert_eq!(table.matches("data-zone").count(), 2, "{table}");
 }
+
+#[test]
+fn failover_port_of_another_zone_does_not_make_backend_fail() {
+    for (local, remote, zone, expected) in [
+        (true, false, "", false),
+        (false, true, "west", false),
+        (false, true, "", true),
+    ] {
+        let endpoint = |zone: &str, answers| EndpointTrace {
+            zone: zone.to_owned(),
+            answers: Some(answers),
+            ..EndpointTrace::default()
+        };
+        let backend = BackendTrace {
+            addresses: vec![endpoint("", local), endpoint("west", remote)],
+            zone: zone.to_owned(),
+            ..BackendTrace::default()
+        };
+        assert_eq!(is_failing(&backend), expected);
+    }
+}
