@@ -18,7 +18,7 @@ use torii_client::{ClientError, RestClient};
 
 use super::get::target::GetTarget;
 use super::manifests::Manifests;
-use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::resource_arg::{ResourceArg, ScopeArgs, locate};
 use super::rollout::flags::EmergencyArg;
 use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs};
@@ -114,6 +114,12 @@ impl Delete {
                 (self.keys(terminal)?, connect(&self.connection, terminal)?)
             };
         let client = client.with_emergency(self.emergency.reason.clone());
+        if self.resource.is_some() {
+            for key in &mut keys {
+                let named = (kind_arg::find(key.kind.as_str())?, key.clone());
+                (_, *key) = locate(&client, &self.scope, named).await;
+            }
+        }
         keys.sort_by_key(deletion_order);
         if self.dry_run {
             for warning in client.preview_delete(&keys).await? {

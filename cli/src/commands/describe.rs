@@ -20,7 +20,7 @@ use super::connect;
 use super::diff::redacted;
 use super::edit::as_written;
 use super::kind_arg::has_placement;
-use super::resource_arg::{ResourceArg, ScopeArgs, read};
+use super::resource_arg::{ResourceArg, ScopeArgs, locate, read};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,8 +49,9 @@ pub(crate) struct Describe {
 
 impl Describe {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (kind, key) = self.resource.find(&self.scope)?;
+        let named = self.resource.find(&self.scope)?;
         let client = connect(&self.connection, terminal)?;
+        let (kind, key) = locate(&client, &self.scope, named).await;
         let resource = read(&client, kind, &key).await?;
         print_document(&as_written(redacted(resource.clone())), OutputFormat::Yaml)?;
         let status = client.status().await?;

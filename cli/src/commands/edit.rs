@@ -17,7 +17,7 @@ use torii_client::ClientError;
 use torii_client::context::ConnectionFlags;
 
 use super::kind_arg::read_failure;
-use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::resource_arg::{ResourceArg, ScopeArgs, locate};
 use super::rollout::flags::EmergencyArg;
 use super::unprotected_arg::UnprotectedArg;
 use super::wait::{EXIT_CODES, WaitArgs};
@@ -57,11 +57,12 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (kind, key) = self.resource.find(&self.scope)?;
-        let title = kind_arg::title(kind, &key.mesh, &key.name);
+        let named = self.resource.find(&self.scope)?;
         let client = connect(&self.connection, terminal)?
             .with_confirmations(self.unprotected.confirmations())
             .with_emergency(self.emergency.reason);
+        let (kind, key) = locate(&client, &self.scope, named).await;
+        let title = kind_arg::title(kind, &key.mesh, &key.name);
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
         let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;
         let before = to_yaml(&as_written(strip_generated_fields(resource)))?;

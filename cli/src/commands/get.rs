@@ -19,7 +19,7 @@ use torii_client::context::ConnectionFlags;
 use super::connect;
 use super::edit::as_written;
 use super::kind_arg::{confusable_with, has_placement, plural, read_failure};
-use super::resource_arg::{ScopeArgs, read, split};
+use super::resource_arg::{ScopeArgs, locate, read, split};
 
 mod column;
 mod columns;
@@ -158,8 +158,9 @@ impl Get {
         }
         self.show(&target, &found)?;
         if let [(kind, resources)] = &found[..]
-            && resources.is_empty()
-            && self.selector.is_none()
+            // Every mesh has Secrets of its own, so that list is never empty.
+&& (resources.is_empty() || kind.name == "Secret" && matches!(target, GetTarget::Kinds(_)))
+&& self.selector.is_none()
             && self.shows_current_state()
         {
             self.suggest_other_kinds(&client, kind).await;
@@ -230,7 +231,8 @@ impl Get {
         target: &GetTarget,
     ) -> Result<Vec<KindResources>, Failure> {
         if let GetTarget::One(kind, name) = target {
-            let resource = read(client, kind, &self.scope.key(kind, name)).await?;
+            let (kind, key) = locate(client, &self.scope, (kind, self.scope.key(kind, name))).await;
+            let resource = read(client, kind, &key).await?;
             return Ok(vec![(kind, vec![resource])]);
         }
         let selector = self.selector.as_ref();

@@ -4,7 +4,8 @@ use clap::Args;
 use serde_json::Value;
 use torii_client::RestClient;
 use torii_resource::kind::Descriptor;
-use torii_resource::{ResourceKey, Scope, gateway_api};
+use torii_resource::kinds::Secret;
+use torii_resource::{Kind as _, ResourceKey, Scope, gateway_api};
 
 use crate::error::Failure;
 
@@ -138,6 +139,30 @@ impl ScopeArgs {
         }
         self.namespace.as_deref()
     }
+}
+
+/// Returns the resource that the user means. Kuma's Secrets and those of Kubernetes are three kinds here,
+/// and `secret` names whichever of them exists.
+pub(super) async fn locate(
+    client: &RestClient,
+    scope: &ScopeArgs,
+    (kind, key): (&'static Descriptor, ResourceKey),
+) -> (&'static Descriptor, ResourceKey) {
+    if kind.name != Secret::DESCRIPTOR.name || read(client, kind, &key).await.is_ok() {
+        return (kind, key);
+    }
+    let suffix = scope
+        .namespace_of(kind)
+        .map(|namespace| format!(".{namespace}"))
+        .unwrap_or_default();
+    let name = key.name.strip_suffix(&suffix).unwrap_or(&key.name);
+    for other in kind_arg::confusable_with(kind).filter(|other| kind_arg::has_namespace(other)) {
+        let other_key = scope.key(other, name);
+        if read(client, other, &other_key).await.is_ok() {
+            return (other, other_key);
+        }
+    }
+    (kind, key)
 }
 
 /// Reads a resource. In a zone, that can be the copy of a global Gateway API object.
