@@ -214,6 +214,10 @@ fn render_gateways(gateways: &[GatewayInZone], color: bool) -> String {
     let mut table = TextTable::new(&header, color);
     for gateway in gateways {
         let (programmed, style) = match gateway.programmed {
+            ApiConditionStatus::True if !gateway.invalid_listeners.is_empty() => (
+                format!("without listener {}", gateway.invalid_listeners.join(", ")),
+                TextStyle::Warning,
+            ),
             ApiConditionStatus::True => ("yes".to_owned(), TextStyle::Good),
             ApiConditionStatus::False => (format!("no ({})", gateway.reason), TextStyle::Bad),
             ApiConditionStatus::Unknown => (UNKNOWN.0.to_owned(), TextStyle::Warning),

@@ -223,6 +223,8 @@ pub struct GatewayInZone {
     pub programmed: ApiConditionStatus,
     /// The reason of the `Programmed` condition.
     pub reason: String,
+    /// The names of its listeners that are not programmed.
+    pub invalid_listeners: Vec<String>,
     /// The number of routes of each listener, added up.
     pub attached_routes: u32,
     /// Its addresses in the zone.
@@ -233,6 +235,14 @@ impl GatewayInZone {
     /// Summarizes the status that a zone gives a Gateway.
     pub fn new(gateway: &NamespacedName, zone: &str, status: &ObjectStatus) -> Self {
         let programmed = find(&status.conditions, PROGRAMMED);
+        let mut invalid_listeners = Vec::new();
+        for listener in &status.listeners {
+            if find(&listener.conditions, PROGRAMMED)
+                .is_some_and(|found| found.status == ApiConditionStatus::False)
+            {
+                invalid_listeners.push(listener.name.clone());
+            }
+        }
         let listeners = status.listeners.iter();
         let addresses = status.addresses.iter();
         Self {
@@ -240,6 +250,7 @@ impl GatewayInZone {
             zone: zone.to_owned(),
             programmed: programmed.map_or(ApiConditionStatus::Unknown, |found| found.status),
             reason: programmed.map_or_else(String::new, |found| found.reason.clone()),
+            invalid_listeners,
             attached_routes: listeners.fold(0, |sum, listener| {
                 sum.saturating_add(listener.attached_routes)
             }),
