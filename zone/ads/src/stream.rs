@@ -1,7 +1,7 @@
 //! Drives a [`Session`] over one gRPC stream. Contains no ordering logic.
 
 use std::collections::BTreeSet;
-use std::error::Error as _;
+use std::error::Error;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -107,6 +107,11 @@ impl StreamEnd {
             Self::Broken(status) if reset_reason(status) == Some(Reason::INTERNAL_ERROR) => {
                 DisconnectReason::Lost("Envoy exited or is not responding".to_owned())
             }
+            Self::Broken(status) if reset_reason(status) == Some(Reason::CONNECT_ERROR) => {
+                DisconnectReason::Lost(
+                    "its connection to another node of the zone broke".to_owned(),
+                )
+            }
             Self::Broken(status) => DisconnectReason::Lost(status.message().to_owned()),
             Self::ServerClosed(status) if is_revocation(status) => {
                 DisconnectReason::Revoked(status.message().to_owned())
@@ -125,7 +130,7 @@ impl StreamEnd {
 }
 
 fn is_revocation(status: &Status) -> bool {
-    std::error::Error::source(status).is_some_and(<dyn std::error::Error>::is::<AccessRevoked>)
+    Error::source(status).is_some_and(<dyn Error>::is::<AccessRevoked>)
 }
 
 impl<W: XdsProtocol> StreamDriver<W> {
@@ -381,7 +386,21 @@ fn is_clean_close(status: &Status, peer: Option<&PeerInfo>) -> bool {
         // h2 gives open streams the same error after a clean close and after a failed write.
         return peer.is_some_and(PeerInfo::has_closed);
     }
-    reset_reason(status).is_some_and(|reason| reason != Reason::INTERNAL_ERROR)
+    reset_reason(status)
+        .is_some_and(|reason| !matches!(reason, Reason::INTERNAL_ERROR | Reason::CONNECT_ERROR))
+}
+
+/// Returns the error with which a node resets a stream that it forwards, after the client's side failed with
+/// `error`. `None` if the client closed its connection cleanly. The leader then sees what that node has seen.
+pub fn forwarded_error(
+    error: Box<dyn Error + Send + Sync>,
+    peer: &PeerInfo,
+) -> Option<Box<dyn Error + Send + Sync>> {
+    let mut sources = std::iter::successors(error.source(), |&error| error.source());
+    if !sources.any(|source| source.downcast_ref().is_some_and(h2::Error::is_io)) {
+        return Some(error);
+    }
+    (!peer.has_closed()).then(|| h2::Error::from(Reason::CONNECT_ERROR).into())
 }
 
 /// Returns the reason if the client reset the stream.

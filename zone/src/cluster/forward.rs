@@ -15,10 +15,12 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use http::header::HOST;
 use http::{HeaderValue, Uri, Version};
+use http_body_util::{BodyStream, StreamBody};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use torii_api::Problem;
 use torii_cluster::dial::Dialer;
@@ -118,6 +120,11 @@ impl Forwarder {
             ))
         })?;
         let is_read = head.method.is_safe();
+        let body = if port == Port::Dataplane {
+            with_end_of_client(body, client.clone())
+        } else {
+            body
+        };
         let sent = sender.send_request(Request::from_parts(head, body)).await;
         let mut response = sent.map_err(|error| {
             let detail = format!("the zone's leader {leader} did not respond: {error}");
@@ -163,6 +170,15 @@ impl Forwarder {
         extensions.insert(sender.clone());
         Ok(sender)
     }
+}
+
+/// Makes a proxy's stream end on the leader as it has ended here, because status depends on how it did.
+fn with_end_of_client(body: Body, client: PeerInfo) -> Body {
+    let frames = BodyStream::new(body).map_while(move |frame| match frame {
+        Ok(frame) => Some(Ok(frame)),
+        Err(error) => torii_ads::forwarded_error(error.into(), &client).map(Err),
+    });
+    Body::new(StreamBody::new(frames))
 }
 
 /// Returns the leader's route for forwarded requests. Only members may reach it.
