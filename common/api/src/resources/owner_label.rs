@@ -93,9 +93,11 @@ impl BatchOwner {
             let without_namespace = key.name.rsplit_once('.').map(|(name, _)| name);
             let mut names = [key.name.as_str()].into_iter().chain(without_namespace);
             if names.any(|name| skipped.contains(&(kind, name))) {
-                let reason = format!(
-                    "{key} would be deleted, because its document is skipped as another Kubernetes object. Correct its apiVersion and type, or remove the document"
-                );
+                let fix = match key.kind.as_str() {
+                    "OpaqueSecret" | "ConfigMapData" => "Give it the label torii.io/policy-data again",
+                    _ => "Correct its apiVersion and type",
+                };
+                let reason = format!("{key} would be deleted, because its document is skipped as another Kubernetes object. {fix}, or remove the document");
                 return Err(Problem::invalid_field(title::DELETE, "apiVersion", reason));
             }
             Ok(WriteIntent::delete(key.clone()))
