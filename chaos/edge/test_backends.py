@@ -2,14 +2,20 @@
 
 import datetime
 import json
+import signal
 import socket
+import struct
+import subprocess
+import threading
+import time
 
 import pytest
 
-from chaos.harness.clients import HOST
+from chaos.harness.clients import HOST, Connection
 from chaos.harness.wait import wait_until
+from chaos.local.deployment import DIR, DRAIN_SECONDS, proxy_name
 from chaos.local.resources import GATEWAY_API, Site, ca_bundle, kubernetes, policy, secret
-from chaos.local.services import Certificate, Server
+from chaos.local.services import PAGE, Certificate, Server
 
 pytestmark = pytest.mark.one_zone
 CLOSED_PORT = 9
@@ -59,9 +65,9 @@ def look_up(site, response):
     return failure
 
 
-def request_problems(site):
+def request_problems(site, code="RequestsFailing"):
     problems = json.loads(site.deployment.run("status", "-o", "json").stdout).get("problems", [])
-    return [problem for problem in problems if problem["code"] == "RequestsFailing"]
+    return [problem for problem in problems if problem["code"] == code]
 
 
 def test_pool_with_tls_skips_dead_member(site, start_server):
@@ -126,3 +132,93 @@ def test_status_names_rule_that_hangs_beside_one_that_works(site, start_server):
 
     [problem] = wait_until(give_up_and_read_status)
     assert problem["field"] == "spec.rules[1]" and "does not answer" in problem["reason"], problem
+
+
+class NameServer(threading.Thread):
+    """Answers every query for IPv4 with `addresses`, or with SERVFAIL while there are none."""
+
+    def __init__(self):
+        super().__init__(daemon=True)
+        self.addresses, self.socket = [], socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.socket.bind(("127.0.0.154", 53))
+        self.start()
+
+    def run(self):
+        while True:
+            query, client = self.socket.recvfrom(512)
+            end = query.index(0, 12) + 5
+            addresses = self.addresses if query[end - 3] == 1 else []
+            header = query[:2] + struct.pack(">5H", 0x8180 if self.addresses else 0x8182, 1, len(addresses), 0, 0)
+            answers = b"".join(struct.pack(">HHHIH", 0xC00C, 1, 1, 1, 4) + socket.inet_aton(address) for address in addresses)
+            self.socket.sendto(header + query[12:end] + answers, client)
+
+
+@pytest.fixture
+def name_server(site):
+    subprocess.run(["mount", "--bind", site.deployment.write("resolv.conf", "nameserver 127.0.0.154\n"), "/etc/resolv.conf"], check=True)
+    yield NameServer()
+    subprocess.run(["umount", "/etc/resolv.conf"], check=True)
+
+
+def test_addresses_outlast_change_reload_and_restart_while_dns_fails(site, start_server, name_server):
+    name_server.addresses = ["127.0.0.1"]
+    routes = route(app=[host(start_server().server_port, "app.test")])
+    site.serve(routes)
+    name_server.addresses = []
+    warning, *_ = wait_until(lambda: request_problems(site, "BackendUnresolved"))
+    assert warning["severity"] == "warning" and "keeps its last addresses" in warning["reason"], warning
+
+    site.serve(routes, policy("BackendTrafficPolicy", "app", site.on_route("app"), timeouts={"connect": "3s"}))
+    assert site.status("/app") == 200
+    proxy = site.deployment.processes[proxy_name(site.east)]
+    site.deployment.torii("dp", "reload", "--pid", str(proxy.child.pid))
+    assert {site.status("/app") for _ in range(20)} == {200}
+    proxy.stop(signal.SIGTERM)
+    proxy.start()
+    wait_until(lambda: site.status("/app") == 200)
+
+    name_server.addresses = ["127.0.0.1"]
+    wait_until(lambda: not request_problems(site, "BackendUnresolved"))
+
+
+@pytest.mark.parametrize("setting", ["accessLog", "timeouts", "tracing"])
+def test_download_outlasts_new_setting_of_its_listener(site, start_server, setting):
+    server, collector, log = start_server(), start_server(), DIR / "download-access.log"
+    routes = route(files=[host(server.server_port)])
+    # The first Envoy then has filters that its successor lacks.
+    site.serve(routes, policy("CompressionPolicy", "files", site.on_route("app")))
+    site.serve(routes)
+    download = Connection(site.east).start("/files/parts")
+    assert download.read(len(PAGE)) == PAGE
+
+    values = {
+        "accessLog": {"path": str(log)},
+        "timeouts": {"connectionIdle": "5m"},
+        "tracing": {"endpoint": f"http://127.0.0.1:{collector.server_port}"},
+    }
+    site.serve(routes, policy("ClientTrafficPolicy", "edge", site.on_gateway(), **{setting: values[setting]}))
+    # The old Envoy accepts connections for a moment after the new one has the change.
+    if setting == "accessLog":
+        wait_until(lambda: site.status("/files") == 200 and "/files" in log.read_text())
+    if setting == "tracing":
+        wait_until(lambda: "traceparent" in site.get("/files").echo["headers"])
+        wait_until(lambda: any(request["path"] == "/v1/traces" for request in collector.requests))
+    # A second change must not end what the first has saved.
+    site.serve(routes)
+    # The drain time ends with no event.
+    time.sleep(2 * DRAIN_SECONDS + 1)
+    server.next_part.release(2)
+    assert download.read() == 2 * PAGE
+
+
+def test_wait_does_not_pass_for_edited_route_that_still_fails(site, start_server):
+    server = start_server()
+    routes = route(app=[host(server.server_port)])
+    site.serve(routes)
+    server.fault = "503"
+    edited = route(app=[host(server.server_port)], other=[host(start_server().server_port)])
+    wait_until(lambda: {site.status("/app") for _ in range(5)} and request_problems(site))
+    result = site.try_serve(edited, flags=("--wait=2s",))
+    assert result.returncode != 0 and "before the last change" in result.stdout + result.stderr, result
+    server.fault = None
+    wait_until(lambda: site.status("/app") == 200 and not request_problems(site, "RequestsUnverified"))

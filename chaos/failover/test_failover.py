@@ -208,7 +208,9 @@ def test_12_failover_port_refuses_everyone_else(shop):
 
     assert connect(proxy) == "eu-2"
     shop.received.clear()
-    for arguments in [
+    connections = r"cluster\.app_shop_svc_80\S*\.upstream_cx_total"
+    before = shop.count("eu-2", connections)
+    for arguments in 20 * [
         (None,),
         ("torii://gateway/shop/other/eu-1",),
         ("torii://gateway/shop/edge/us-1",),
@@ -221,6 +223,8 @@ def test_12_failover_port_refuses_everyone_else(shop):
     with pytest.raises(ConnectionError):
         get("eu-2", port=FAILOVER_PORT)
     assert shop.received == []
+    # The checks of the other zone may have opened a few.
+    assert shop.count("eu-2", connections) - before < 10
 
 
 def test_13_no_request_goes_to_an_unlisted_zone(shop):
