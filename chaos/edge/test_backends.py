@@ -222,3 +222,13 @@ def test_wait_does_not_pass_for_edited_route_that_still_fails(site, start_server
     assert result.returncode != 0 and "before the last change" in result.stdout + result.stderr, result
     server.fault = None
     wait_until(lambda: site.status("/app") == 200 and not request_problems(site, "RequestsUnverified"))
+
+
+def test_log_that_cannot_be_opened_fails_only_its_policy(site, start_server):
+    routes = route(app=[host(start_server().server_port)])
+    broken = policy("ClientTrafficPolicy", "log", site.on_gateway(), accessLog={"path": "/missing/access.log"})
+    result = site.try_serve(routes, broken)
+    assert result.returncode != 0 and "/missing/access.log" in result.stdout + result.stderr, result
+    site.deployment.torii("delete", "httproute", "app.shop", "--wait=60s")
+    assert site.status("/app") == 404
+    site.serve(routes)

@@ -426,6 +426,8 @@ pub struct ReportedRejection {
     pub message: String,
     /// Revision that was being sent.
     pub revision: u64,
+    /// Whether Envoy has accepted the same version without its logs and tracing.
+    pub is_served_without_logs: bool,
 }
 
 impl From<wire::ProxyReport> for ReportedProxy {
@@ -492,6 +494,7 @@ impl From<wire::Rejection> for ReportedRejection {
             resources: rejection.resources,
             message: rejection.message,
             revision: rejection.revision,
+            is_served_without_logs: rejection.is_served_without_logs,
         }
     }
 }

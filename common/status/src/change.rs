@@ -308,7 +308,9 @@ impl Change {
                 verdict.required.insert(id);
                 // A deleted object has no conditions that could report a rejection.
                 if scope.uses_rejected(proxy)
-                    || write == WriteKind::Deleted && scope.has_own_rejections()
+                    || write == WriteKind::Deleted
+                        && scope.has_own_rejections()
+                        && !crate::scope::rejects_only_logs(proxy)
                 {
                     verdict.required_in_sync.insert(id);
                 }

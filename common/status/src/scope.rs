@@ -2,6 +2,7 @@
 
 mod edge;
 mod problems;
+mod rejections;
 mod rules;
 
 use std::sync::Arc;
@@ -26,9 +27,8 @@ use torii_api_types::status::{
 };
 
 use edge::EdgeGateways;
+pub(crate) use rejections::{rejects_only_listeners, rejects_only_logs};
 use rules::{Tenant, api_rule, gateway_policy, gateway_target, selected_tags};
-
-const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 
 /// A version of a resource, and the proxies that it configures.
 #[derive(Clone, Debug)]
@@ -317,32 +317,6 @@ impl ResourceScope {
         }
     }
 
-    /// Returns whether the resource may need what `proxy` has rejected.
-    pub(crate) fn uses_rejected(&self, proxy: &ReportedProxy) -> bool {
-        if self.has_own_rejections() {
-            return false;
-        }
-        // Credentials are in route tables and secrets.
-        if self.key.kind.as_str() == "OpaqueSecret" && rejects_only_listeners(proxy) {
-            return false;
-        }
-        // Kuma names a listener `GATEWAY:PROTOCOL:PORT`.
-        let is_other_listener = |name: &String| {
-            let port = name
-                .rsplit_once(':')
-                .and_then(|(_, port)| port.parse::<u32>().ok());
-            port.is_some_and(|port| {
-                self.listeners(proxy)
-                    .all(|(_, listener)| listener.port != port && listener.port != 0)
-            })
-        };
-        !self.is_route()
-            || !proxy.rejections.iter().all(|rejection| {
-                rejection.type_url == LISTENER_TYPE
-                    && rejection.resources.iter().all(is_other_listener)
-            })
-    }
-
     /// Returns whether the resource can apply to `zone`.
     pub(crate) fn applies_to(&self, zone: &str) -> bool {
         self.zone.as_ref().is_none_or(|name| name == zone)
@@ -475,10 +449,4 @@ fn matches(selectors: &[Selector], tags: &Tags) -> bool {
     selectors
         .iter()
         .any(|selector| match_rank(&selector.r#match, tags).is_some())
-}
-
-/// Returns whether a proxy has rejected listeners, and nothing else.
-pub(crate) fn rejects_only_listeners(proxy: &ReportedProxy) -> bool {
-    let mut rejections = proxy.rejections.iter();
-    !proxy.rejections.is_empty() && rejections.all(|rejection| rejection.type_url == LISTENER_TYPE)
 }

@@ -93,6 +93,7 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
                 resources: vec![rejection.resource],
                 message: rejection.message,
                 revision: rejection.revision.0,
+                is_served_without_logs: rejection.is_served_without_logs,
             })
             .collect(),
         pending_reason: status

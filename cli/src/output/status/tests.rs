@@ -77,6 +77,7 @@ fn status() -> Status {
     west.fence_reason = "the global is at revision 7, which is older than 42".to_owned();
     west.authenticated = false;
     west.proxies[0].rejections.push(ReportedRejection {
+        is_served_without_logs: false,
         type_url: "type.googleapis.com/envoy.config.listener.v3.Listener".to_owned(),
         resources: vec!["edge-gateway:HTTP:8080".to_owned()],
         message: "Error adding/updating listener(s): cannot bind\n".to_owned(),
