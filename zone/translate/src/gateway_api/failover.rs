@@ -206,7 +206,10 @@ pub(super) fn add_zones(
         weighs_zones: cluster.weighs_localities,
         overprovisioning: ir::Endpoints::FAILOVER_OVERPROVISIONING,
     });
-    let zone = endpoints.failover_zone(|_| false)?;
+    endpoints.failover_zone(|_| false)?;
+    // Only the proxies know which of the zones works.
+    let names: Vec<&str> = zones.ready.iter().map(|remote| &*remote.zone).collect();
+    let zone = names.join(" or ");
     let location = DiagnosticLocation {
         xds_name: name,
         resource: &service.source.resource.key(),
