@@ -232,3 +232,10 @@ def test_log_that_cannot_be_opened_fails_only_its_policy(site, start_server):
     site.deployment.torii("delete", "httproute", "app.shop", "--wait=60s")
     assert site.status("/app") == 404
     site.serve(routes)
+
+
+def test_secret_of_a_policy_is_found_as_secret(site):
+    site.deployment.torii("apply", "-f", "-", documents=[secret("lookup", jo="key")])
+    assert "lookup" in site.deployment.torii("get", "secret", "lookup", "-n", "shop")
+    site.deployment.torii("delete", "secret", "lookup", "-n", "shop")
+    assert site.deployment.run("get", "opaquesecret", "lookup", "-n", "shop").returncode != 0
