@@ -3,6 +3,7 @@
 test_defaults.py starts this as the first process of new namespaces, so the servers end with it.
 """
 
+import json
 import os
 import shlex
 import sys
@@ -19,11 +20,33 @@ INHERITED_VARIABLES = {"HOME", "NODE_PATH", "PATH", "PYTHONDONTWRITEBYTECODE", "
 CA_VARIABLES = ("AWS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE")
 
 
+def other_routes(backends):
+    """Returns a redirect and a protected route on the application's hostname. They make Torii guard all its paths."""
+
+    def document(version, kind, name, **fields):
+        return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": "default"}, **fields}
+
+    def route(name, **rule):
+        spec = {"parentRefs": [{"name": "edge", "sectionName": "https"}], "rules": [{"matches": [{"path": {"value": f"/{name}"}}], **rule}]}
+        return document("gateway.networking.k8s.io/v1", "HTTPRoute", name, spec=spec)
+
+    redirect = {"type": "RequestRedirect", "requestRedirect": {"path": {"type": "ReplaceFullPath", "replaceFullPath": "/"}}}
+    office = {"targetRefs": [{"kind": "HTTPRoute", "name": "internal"}], "sourceIPs": {"allow": ["192.0.2.200"]}}
+    return [
+        route("moved", filters=[redirect]),
+        route("internal", backendRefs=backends),
+        document("torii.io/v1alpha1", "AuthorizationPolicy", "office", spec=office),
+    ]
+
+
 def start_torii(application):
     binary = shlex.quote(os.environ["TORII_BINARY"])
     host.start("torii", f"{binary} run --from {host.HOSTNAME} --to {application.backend} {application.torii_flags}", 443)
     # After a slow start, the log does not say that the site is served.
     wait_until(lambda: "pending" not in host.run(f"{host.ON_HOST} {binary} status --check"), host.TIMEOUT_SECONDS, 1)
+    rules = json.loads(host.run(f"{host.ON_HOST} {binary} get httproute app -o json"))["spec"]["rules"]
+    host.write("others.yaml", "\n---\n".join(map(json.dumps, other_routes(rules[0]["backendRefs"]))))
+    host.run(f"{host.ON_HOST} {binary} apply --wait -f {DIR / 'others.yaml'}")
     return DIR / ".local/share/torii/run/local-ca/ca.crt"
 
 
