@@ -14,7 +14,7 @@ import pytest
 from chaos.harness.clients import HOST, Connection
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import DIR, DRAIN_SECONDS, proxy_name
-from chaos.local.resources import GATEWAY_API, Site, ca_bundle, kubernetes, policy, secret
+from chaos.local.resources import GATEWAY_API, Site, ca_bundle, certificate_secrets, kubernetes, policy, secret
 from chaos.local.services import PAGE, Certificate, Server
 
 pytestmark = pytest.mark.one_zone
@@ -239,3 +239,17 @@ def test_secret_of_a_policy_is_found_as_secret(site):
     assert "lookup" in site.deployment.torii("get", "secret", "lookup", "-n", "shop")
     site.deployment.torii("delete", "secret", "lookup", "-n", "shop")
     assert site.deployment.run("get", "opaquesecret", "lookup", "-n", "shop").returncode != 0
+
+
+def test_wait_for_only_a_certificate_needs_its_disconnected_proxy(site):
+    site.serve()
+    proxy = site.deployment.processes[proxy_name(site.east)]
+    proxy.stop(signal.SIGKILL)
+    try:
+        renewed = certificate_secrets("wildcard", Certificate.create("renewed", "*.example.com", "localhost", ca=site.deployment.ca))
+        result = site.deployment.run("apply", "-f", "-", "--wait=10s", documents=[one for one in renewed if one.get("kind") == "Secret"])
+        assert result.returncode != 0 and proxy_name(site.east) in result.stdout + result.stderr, result
+    finally:
+        proxy.start()
+        site.deployment.torii("apply", "-f", "-", documents=certificate_secrets("wildcard", site.deployment.wildcard))
+        wait_until(lambda: site.try_serve().returncode == 0)

@@ -2,6 +2,7 @@
 //!
 //! Nothing is evaluated until somebody asks. Each reader then brings one shared tracker up to date.
 
+mod certificate_users;
 mod propagation;
 mod resources;
 

@@ -64,8 +64,8 @@ enum SelectionRule {
     Security(Tags),
     /// A Gateway, ListenerSet or route of Gateway API, with its Gateways as `NAMESPACE/NAME`.
     GatewayApi(Vec<String>),
-    /// Another object of Gateway API, which any Gateway may use.
-    GatewayApiReference,
+    /// Another object of Gateway API, which any Gateway may use, with those that are known to.
+    GatewayApiReference(Vec<String>),
     /// An edge policy or ACMECertificate, or data that one reads.
     Edge(EdgeGateways),
     /// A targetRef policy, with the name of its MeshGateway.
@@ -176,6 +176,15 @@ impl ResourceScope {
     pub fn into_mesh_ca(self) -> Self {
         Self {
             rule: SelectionRule::MeshCa,
+            ..self
+        }
+    }
+
+    /// Names the Gateways that serve a certificate, as `NAMESPACE/NAME`. Their disconnected proxies lack it.
+    #[must_use]
+    pub fn used_by(self, gateways: Vec<String>) -> Self {
+        Self {
+            rule: SelectionRule::GatewayApiReference(gateways),
             ..self
         }
     }
@@ -376,8 +385,10 @@ impl ResourceScope {
                 api_gateway(proxy).is_some_and(|served| gateways.contains(served))
             }
             SelectionRule::Edge(gateways) => gateways.may_have(proxy),
-            SelectionRule::GatewayApiReference => {
+            SelectionRule::GatewayApiReference(users) => {
+                let mut served = proxy.tags.iter().filter_map(|tags| tags.get(GATEWAY_TAG));
                 api_gateway(proxy).is_some() && proxy.state != ProxyState::Disconnected
+                    || served.any(|served| users.contains(served))
             }
             SelectionRule::MeshGatewayPolicy(target) => proxy
                 .gateway
@@ -433,7 +444,7 @@ impl ResourceScope {
                 SelectionRule::Policy(_)
                 | SelectionRule::Security(_)
                 | SelectionRule::GatewayApi(_)
-                | SelectionRule::GatewayApiReference
+                | SelectionRule::GatewayApiReference(_)
                 | SelectionRule::Edge(_)
                 | SelectionRule::MeshGatewayPolicy(_)
                 | SelectionRule::GatewayPolicy(_)

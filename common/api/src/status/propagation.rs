@@ -17,6 +17,7 @@ use torii_runtime::clock;
 use torii_status::{Change, ResourceScope, WriteKind};
 use torii_store::View;
 
+use super::certificate_users::certificate_users;
 use super::{Evaluated, StatusEvaluator, json_lines};
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::edge_policies;
@@ -269,11 +270,15 @@ impl Wait {
             }
         }
         let is_rotation = resources.keys().any(|key| has_valid_next_ca(view, key));
+        let mut users = certificate_users(view, resources.keys());
         let scopes: Vec<_> = resources
             .into_values()
             .filter(|(resource, _)| can_follow(resource))
             .map(|(resource, write)| {
-                let scope = ResourceScope::new(&resource, role);
+                let mut scope = ResourceScope::new(&resource, role);
+                if let Some(gateways) = users.remove(&resource.key) {
+                    scope = scope.used_by(gateways);
+                }
                 let is_ca = is_updated_ca(view, &resource);
                 (if is_ca { scope.into_mesh_ca() } else { scope }, write)
             })

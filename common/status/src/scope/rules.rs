@@ -91,7 +91,7 @@ pub(super) fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
         return SelectionRule::GatewayApi(vec![id.name.to_string()]);
     }
     if !id.is_route() && &*id.kind != "ListenerSet" {
-        return SelectionRule::GatewayApiReference;
+        return SelectionRule::GatewayApiReference(Vec::new());
     }
     let mut gateways: Vec<_> = serde_json::from_slice::<Parents>(&resource.spec)
         .into_iter()
