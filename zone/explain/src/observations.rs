@@ -15,6 +15,9 @@ pub type EndpointFailure<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> Option<String>
 /// `RequestsFailing` problem on that gateway, if it has one.
 pub type RouteFailure<'a> = &'a dyn Fn(&ResourceKey, &ResourceKey) -> Option<String>;
 
+/// Returns whether failover passes over an endpoint of the service with this name.
+pub type PassedOver<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> bool;
+
 /// What is known about a proxy beyond its IR. By default, nothing is.
 #[derive(Default)]
 #[expect(missing_debug_implementations, reason = "contains a closure")]
@@ -33,6 +36,8 @@ pub struct Observations<'a> {
     pub endpoint_failure: Option<EndpointFailure<'a>>,
     /// Reports routes whose requests mostly fail.
     pub route_failure: Option<RouteFailure<'a>>,
+    /// Whether failover passes over an endpoint of a service that fails. `None` means that it always does.
+    pub is_passed_over: Option<PassedOver<'a>>,
 }
 
 impl Observations<'_> {
@@ -72,8 +77,12 @@ impl Observations<'_> {
                     .or_else(|| self.backend_failure(&cluster.service, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
                 if let Some(failure) = self.endpoint_failure {
-                    let fails =
-                        |endpoint: &ir::Endpoint| failure(&cluster.service, endpoint).is_some();
+                    let fails = |endpoint: &ir::Endpoint| {
+                        failure(&cluster.service, endpoint).is_some()
+                            && self.is_passed_over.is_none_or(|is_passed_over| {
+                                is_passed_over(&cluster.service, endpoint)
+                            })
+                    };
                     trace.zone = backend::failover_zone(cluster, in_mesh, fails);
                 }
             }

@@ -111,6 +111,10 @@ impl ProxyQueryHandler {
                     sidecar_failure(&statuses, endpoint)
                         .or_else(|| backends.endpoint_failure(id, service, endpoint))
                 }),
+                is_passed_over: Some(&|service, endpoint| {
+                    sidecar_failure(&statuses, endpoint).is_some()
+                        || backends.is_passed_over(id, service, endpoint)
+                }),
                 route_failure: Some(&|gateway, route| backends.rule_failure(gateway, route, None)),
             };
             let mut explanation = explain_observed(&view, &request, &observed);

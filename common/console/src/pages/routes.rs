@@ -225,7 +225,13 @@ fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, Stri
             format!(
                 "{}: {}",
                 zone_routes.zone,
-                count(first_endpoints(backend).count(), "endpoint", "endpoints")
+                count(
+                    backend
+                        .endpoints
+                        .saturating_sub(backend.addresses.len() - first_endpoints(backend).count()),
+                    "endpoint",
+                    "endpoints"
+                )
             )
         }
     });

@@ -1,5 +1,7 @@
 //! Adds endpoint health to the output of `torii explain`.
 
+use std::net::SocketAddr;
+
 use torii_api_types::explain::{
     BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome,
 };
@@ -62,6 +64,23 @@ fn add_to_trace(trace: &mut BackendTrace, tracker: &EndpointHealthTracker, proxy
     // Without a hostname, the remaining addresses belong to other subsets of the service or no
     // longer exist.
     if has_hostnames {
+        for named in trace
+            .addresses
+            .iter_mut()
+            .filter(|endpoint| endpoint.address.parse::<SocketAddr>().is_err())
+        {
+            let port = named
+                .address
+                .rsplit(':')
+                .next()
+                .and_then(|port| port.parse().ok());
+            let of_port = reported
+                .iter()
+                .filter(|(address, _)| Some(address.port()) == port);
+            named.answers = of_port
+                .filter_map(|(_, health)| health.is_reachable())
+                .max();
+        }
         let resolved = reported
             .iter()
             .map(|(address, health)| endpoint_trace(address.to_string(), health));

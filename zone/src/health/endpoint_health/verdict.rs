@@ -113,6 +113,22 @@ impl BackendHealth {
         }
     }
 
+    /// Returns whether failover passes over an endpoint. A local one keeps its requests if only those fail.
+    pub(crate) fn is_passed_over(
+        &self,
+        proxy: &ProxyId,
+        service: &str,
+        endpoint: &Endpoint,
+    ) -> bool {
+        match self.endpoint(proxy, service, endpoint) {
+            Verdict::Failing(Cause::Endpoints(degraded)) => {
+                endpoint.is_failover() || degraded.is_avoided(endpoint)
+            }
+            Verdict::Failing(Cause::Lookup(_)) => true,
+            Verdict::Working(_) | Verdict::Unverified(_) => false,
+        }
+    }
+
     /// Adds the verdict on a backend of `proxy` to its description, and the zone that serves it instead.
     pub(crate) fn describe(
         &self,
@@ -134,10 +150,7 @@ impl BackendHealth {
             .get(trace.cluster.as_str())
             .map(|listed| &**listed);
         trace.zone = torii_explain::failover_zone(cluster, listed, |endpoint| {
-            matches!(
-                self.endpoint(proxy, &cluster.service, endpoint),
-                Verdict::Failing(_)
-            )
+            self.is_passed_over(proxy, &cluster.service, endpoint)
         });
     }
 
