@@ -100,15 +100,15 @@ def test_hung_backend_is_red_although_its_clients_give_up_first(shop):
     wait_until(lambda: get("eu-1").status == 200 and "RequestsFailing" not in str(shop.status()))
 
 
-def test_client_that_provokes_errors_withdraws_no_zone(shop):
+def test_client_that_provokes_errors_ejects_no_endpoint(shop):
     shop.serve(shop.policy({"eu-1": ["eu-2"]}))
     shop.wait_for_failover("eu-1", "eu-2")
     for _ in range(50):
         assert get("eu-1", "/unavailable", method="POST", body=b"order").status == 503
         assert health("eu-1") == 200
     assert len(shop.received) == 50
-    wait_until(lambda: "failed_outlier_check" not in shop.admin("eu-1", "/clusters"))
-    wait_until(lambda: responder(get("eu-1")) == "eu-1")
+    assert shop.count("eu-1", r"cluster\.app_\S*\.outlier_detection\.ejections_active") == 0
+    assert responder(get("eu-1")) == "eu-1"
 
 
 def test_lost_pod_fails_over_without_control_planes(shop):

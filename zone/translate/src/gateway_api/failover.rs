@@ -33,8 +33,6 @@ const HOST_RECOVERY_INTERVAL: ir::Duration = ir::Duration::from_millis(100);
 const RECOVERY_INTERVAL: ir::Duration = ir::Duration::from_millis(500);
 /// Two timeouts and the intervals before them take less than 10 s.
 const RESPONSE_TIMEOUT: ir::Duration = ir::Duration::from_millis(3_000);
-/// Consecutive responses with 502, 503 or 504 that eject an endpoint.
-const GATEWAY_ERRORS: u32 = 5;
 /// By default, MySQL blocks a host after 100 connections in a row without a login (`max_connect_errors`).
 const MYSQL_PORT: u32 = 3306;
 /// The largest priority that Envoy accepts.
@@ -258,7 +256,7 @@ fn check_connections(used: &ServicePortUse, cluster: &mut ir::Cluster) {
     }
 }
 
-/// Makes the proxy avoid the HTTP endpoints that hang or answer 502, 503 or 504.
+/// Makes the proxy avoid the HTTP endpoints that hang or answer a check with 502, 503 or 504.
 fn check_responses(used: &ServicePortUse, cluster: &mut ir::Cluster) {
     if cluster.probe().is_some() {
         return;
@@ -280,16 +278,14 @@ fn check_responses(used: &ServicePortUse, cluster: &mut ir::Cluster) {
     set_check(used, probe, cluster);
 }
 
-/// Sets the check, and the ejections for the failures that it finds late or never.
+/// Sets the check, and the ejections for failed connections. No response ejects, because a client can provoke one.
 fn set_check(used: &ServicePortUse, probe: ir::Probe, cluster: &mut ir::Cluster) {
     cluster.health_check.get_or_insert_default().probe = Some(probe);
     let detection = &mut cluster.circuit_breaker.outlier_detection.detection;
     if let ir::Detection::ConnectionFailures(count) = *detection {
         *detection = ir::Detection::Detectors(ir::Detectors {
             split_local_errors: true,
-            gateway_errors: Some(ir::Detector {
-                consecutive: Some(GATEWAY_ERRORS),
-            }),
+
             // The ejection of a host would outlast its restart, and the next zone's may follow at once.
             local_errors: (!used.is_host()).then_some(ir::Detector {
                 consecutive: Some(count),
