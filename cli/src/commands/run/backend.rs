@@ -195,9 +195,15 @@ impl Backend {
                 .map(|host| json!({"type": "Hostname", "hostname": host}));
             validation["subjectAltNames"] = names.collect();
         }
-        let targets = hosts
-            .iter()
-            .map(|host| json!({"group": EDGE_GROUP, "kind": HOST_KIND, "name": host}));
+        // Without a port, the policy would turn on TLS for the host's other applications.
+        let targets = self.references().into_iter().map(|reference| {
+            let mut target =
+                json!({"group": EDGE_GROUP, "kind": HOST_KIND, "name": reference["name"]});
+            if let Some(port) = reference["port"].as_u64() {
+                target["sectionName"] = json!(port.to_string());
+            }
+            target
+        });
         let spec = json!({"targetRefs": targets.collect::<Value>(), "validation": validation});
         let metadata = json!({"name": NAME, "namespace": NAMESPACE});
         documents.push(json!({"apiVersion": API_VERSION, "kind": "BackendTLSPolicy", "metadata": metadata, "spec": spec}));
