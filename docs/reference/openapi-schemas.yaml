@@ -1122,6 +1122,7 @@ components:
       - zone
       - programmed
       - reason
+      - invalidListeners
       - attachedRoutes
       - addresses
       properties:
@@ -1137,6 +1138,11 @@ components:
         reason:
           type: string
           description: The reason of the `Programmed` condition.
+        invalidListeners:
+          type: array
+          items:
+            type: string
+          description: The names of its listeners that are not programmed.
         attachedRoutes:
           type: integer
           format: int32
@@ -3579,6 +3585,7 @@ components:
       - resources
       - message
       - revision
+      - isServedWithoutLogs
       properties:
         typeUrl:
           type: string
@@ -3596,6 +3603,9 @@ components:
           format: int64
           description: Revision that was being sent.
           minimum: 0
+        isServedWithoutLogs:
+          type: boolean
+          description: Whether Envoy has accepted the same version without its logs and tracing.
     ReportedZone:
       type: object
       description: Status of a zone as seen by the global control plane.
@@ -9942,6 +9952,25 @@ components:
                   - "null"
                   description: "`/dev/stdout` (the default), or an absolute path on each proxy's host that ends in `access.log`."
               description: "Logs each request as JSON. Write `accessLog: {}` for standard output."
+            tracing:
+              type:
+              - object
+              - "null"
+              properties:
+                endpoint:
+                  type:
+                  - string
+                  - "null"
+                  description: "`HOST:PORT` for OTLP over gRPC, or an `http` or `https` URL for OTLP over HTTP. A URL without a path gets `/v1/traces`. Required."
+                percent:
+                  type:
+                  - integer
+                  - string
+                  - "null"
+                  description: >-
+                    The share of requests that start a trace, from 0 to 100. Write a fraction as a
+                    string. Defaults to 100.
+              description: Sends a span for each HTTP request to an OpenTelemetry collector.
           description: >-
             Sets how a gateway treats the connections and requests of clients. A change can
             drain the affected connections.
