@@ -21,6 +21,7 @@ POLICIES = {
     "ErrorPagePolicy": {"pages": [{"statuses": [401, 403, 503], "body": {"inline": "Sorry"}}]},
     "HTTPRouteFilter": {"pathRewrite": {"pattern": "^/(.*)$", "substitution": r"/v2/\1"}},
     "SessionPersistencePolicy": {"sessionName": "backend"},
+    "BackendTrafficPolicy": {"timeouts": {"connect": "3s"}},
 }
 CDN_SETTINGS = {"trustedSources": [backends.CDN_ADDRESS], "header": backends.CDN_HEADER}
 GENERATED = {"origin": "gateway"}
@@ -74,6 +75,10 @@ class Documents:
     def object(self, owner, version, kind, name, **fields):
         return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": owner}, **fields}
 
+    def accepts(self, kind):
+        """The backends of Kuma's routes have Kuma's policies."""
+        return kind != "BackendTrafficPolicy" or not self.is_kuma
+
     def policy(self, owner, kind, name, target, spec):
         reference = {"kind": self.gateway_kind if owner == PLATFORM else self.api, "name": target}
         return self.object(owner, "torii.io/v1alpha1", kind, name, spec={"targetRefs": [reference], **spec})
@@ -112,7 +117,7 @@ class Documents:
         keys = self.secret(team, "keys", user=credentials.api_key(team, "user"), partner=credentials.api_key(team, config.key))
         documents = [keys, *self.login_secrets(team)]
         for kind, name in config.policies.items():
-            if not config.routes[name].is_removed:
+            if not config.routes[name].is_removed and self.accepts(kind):
                 documents.append(self.policy(team, kind, team, route_name(team, name, config.routes[name].suffix), POLICIES[kind]))
         for name, route in config.routes.items():
             if restriction := route.restriction:

@@ -79,7 +79,7 @@ FEATURES = {
     ),
     "authorization": Feature(["protect TEAM ROUTE addresses|external", "protect TEAM ROUTE nobody|missing-service|claims-without-token", "protect-gateway addresses|none", "exempt TEAM ROUTE", "trust-cdn", "replace-restrictions NUMBER"]),
     "limits": Feature(["toggle-policy TEAM ROUTE RateLimitPolicy|BodyLimitPolicy", "limit-headers 50Ki|70Ki", f"exhaust-limit {any_of(vault.LIMIT_KEYS)}"]),
-    "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy", "set-listener-default timeouts|retry"]),
+    "responses": Feature(["toggle-policy TEAM ROUTE CompressionPolicy|CORSPolicy|ErrorPagePolicy|HTTPRouteFilter|SessionPersistencePolicy|BackendTrafficPolicy", "set-listener-default timeouts|retry"]),
     "secrets": Feature(["replace-key TEAM", "replace-certificate valid same-secret|new-secret", f"replace-certificate {any_of(model.BAD_CERTIFICATES)} same-secret|new-secret", "look-as-viewer"]),
     "on-demand-certificates": Feature(
         ["load-certificates eagerly", "replace-certificate valid same-secret|new-secret", "replace-certificate wrong-key|deleted same-secret"],

@@ -70,7 +70,7 @@ def protected_state(documents, generator, names):
     # A route cannot opt out of what its listener demands.
     if is_on_listener and generator.random() < 0.3:
         state.append(policy(generator.choice(routes), "AuthenticationPolicy", {"none": {}}))
-    for kind in generator.sample(sorted(POLICIES), generator.randint(0, 3)):
+    for kind in generator.sample(sorted(filter(documents.accepts, POLICIES)), generator.randint(0, 3)):
         state.append(policy(generator.choice(routes), kind, POLICIES[kind]))
     generator.shuffle(state)
     return state
