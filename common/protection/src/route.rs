@@ -191,22 +191,24 @@ impl Route {
             hostnames.push("*".to_owned());
         }
         for (listener, proxy_tags) in attachment.listeners {
-            for route_hostname in &hostnames {
+            let mut names = hostnames.as_slice();
+            // Such a listener has one virtual host for all its routes (gateway-xds §1.7).
+            if rule.route.kind.as_str() == "MeshGatewayRoute"
+                && listener.hostname != "*"
+                && names
+                    .iter()
+                    .any(|name| intersection(name, &listener.hostname).is_some())
+            {
+                names = std::slice::from_ref(&listener.hostname);
+            }
+            for route_hostname in names {
                 let Some(hostname) = intersection(route_hostname, &listener.hostname) else {
                     continue;
                 };
                 for (kind, matcher) in matchers {
-                    // Such a listener has one virtual host for all its routes (gateway-xds §1.7).
-                    let is_merged =
-                        *kind == MatchKind::MeshGatewayRoute && listener.hostname != "*";
                     let requests = Requests {
                         port: (*listener.port).clone(),
-                        hostname: if is_merged {
-                            &listener.hostname
-                        } else {
-                            hostname
-                        }
-                        .clone(),
+                        hostname: hostname.clone(),
                         route_hostname: route_hostname.clone(),
                         kind: *kind,
                         matcher: matcher.clone(),

@@ -246,3 +246,15 @@ fn route_with_precedence_does_not_get_a_path_that_was_just_protected() {
         }
     }
 }
+
+#[test]
+fn policy_is_replaced_on_listener_that_merges_many_hostnames() {
+    let mut zone = Zone::new("MeshGatewayRoute");
+    zone.write("gateway web=*.a.com; policy old edge");
+    let mut route: serde_json::Value =
+        serde_json::from_str(&zone.document("route app * /")).unwrap();
+    let hostnames: Vec<_> = (0..200).map(|number| format!("{number}.a.com")).collect();
+    route["conf"]["http"]["hostnames"] = json!(hostnames);
+    zone.write(&route.to_string());
+    assert_eq!(causes(&zone.write("-policy old")), [PolicyChange]);
+}
