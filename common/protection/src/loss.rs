@@ -248,7 +248,10 @@ impl Search<'_> {
             });
             let checks = missing_checks(policy, &successors);
             let is_same = remaining.iter().any(|other| other.is_like(policy));
-            if is_same && checks.is_empty() {
+            // With the same checks, only a policy that has lost its match is left to find. The search is costly.
+            if checks.is_empty()
+                && (is_same || policy.is_filter() || !self.still_names(old, policy))
+            {
                 continue;
             }
             if self.is_other_service(old, new)? || self.was_kept_from(old, new)? {

@@ -258,3 +258,15 @@ fn policy_is_replaced_on_listener_that_merges_many_hostnames() {
     zone.write(&route.to_string());
     assert_eq!(causes(&zone.write("-policy old")), [PolicyChange]);
 }
+
+#[test]
+fn policy_is_renamed_on_many_matches_that_overlap() {
+    let mut zone = Zone::new("HTTPRoute");
+    zone.write("policy old edge");
+    for number in 0..150 {
+        let matches = json!([{"headers": [{"name": format!("x-{number}"), "value": "1"}]}]);
+        let rule = json!({"matches": matches, "backendRefs": [{"name": "app", "port": 80}]});
+        zone.write(&route(&format!("app-{number}"), &["a.com"], rule));
+    }
+    assert_eq!(causes(&zone.write("-policy old; policy new edge")), []);
+}
