@@ -1,10 +1,13 @@
 """Plans and rollouts while eu-1 fails over to eu-2."""
 
 import json
+import re
 
 import pytest
 
-from chaos.failover.shop import Load, get, responder
+from chaos.failover.shop import PODS, Load, get, responder
+from chaos.harness.wait import wait_until
+from chaos.local.deployment import suspended
 
 STRATEGY = {"type": "RolloutStrategy", "name": "one-zone"}
 
@@ -58,6 +61,24 @@ def test_route_moves_to_another_service_with_canary_at_either_end(shop, load, zo
     assert rollout["phase"] == "Completed", rollout
     load.wait_for("eu-2")
     assert set(load.results) == {"eu-2"}, load.results
+
+
+def test_zone_without_the_change_fails_over_for_its_old_service(shop, load):
+    with suspended(shop.processes["eu-1"]):
+        shop.torii("apply", "-f", "-", "--owner=test", documents=moved_routes(shop))
+        wait_until(lambda: get("eu-2").echo["port"] == PODS["private", "eu-2"])
+        # This outlasts the connections to the old filter chain.
+        load.wait_for("eu-2", count=500)
+    assert set(load.results) == {"eu-2"}, load.results
+
+
+def test_retired_service_that_stops_is_no_problem(shop, load):
+    shop.torii("apply", "-f", "-", "--owner=test", "--wait", documents=moved_routes(shop))
+    shop.kill_pod("app", "eu-2")
+    wait_until(lambda: re.search(rf":{PODS['app', 'eu-2']}::health_flags::/failed_active_hc", shop.admin("eu-2", "/clusters")))
+    load.wait_for("eu-2", count=300)
+    assert "app_shop" not in shop.torii("status")
+    shop.scale_up("app", "eu-2")
 
 
 def test_canary_that_closes_its_failover_port_fails_the_rollout(shop, load):

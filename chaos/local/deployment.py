@@ -155,3 +155,13 @@ class Deployment:
                 for port in ports
             ]
             self.torii("apply", "-f", "-", documents=documents, zone=zone)
+
+
+@contextlib.contextmanager
+def suspended(process):
+    """Stops a zone or an agent, so that its Envoys keep serving but get no update."""
+    process.child.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        process.child.send_signal(signal.SIGCONT)

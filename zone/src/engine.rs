@@ -18,6 +18,7 @@ mod publish;
 mod recent_subsets;
 mod render;
 pub(crate) mod resolver;
+mod retired_offers;
 mod rollouts;
 pub(crate) mod snapshot_cache;
 mod status;
@@ -60,6 +61,7 @@ use handle::EngineRequest;
 use overlay::StoreOverlay;
 use recent_subsets::RecentSubsets;
 use render::GroupRenderers;
+use retired_offers::RetiredOffers;
 pub(crate) use rollouts::ServedRollout;
 use rollouts::StagedVersion;
 pub(crate) use status::EngineStatus;
@@ -105,6 +107,7 @@ pub(crate) struct Engine {
     stable_of_canaries: rollouts::StableOfCanaries,
     ingress_subsets: RecentSubsets,
     egress_subsets: RecentSubsets,
+    retired_offers: RetiredOffers,
     interner: XdsInterner,
     certificates: ProxyCertificates,
     endpoint_health: EndpointHealthTracker,
@@ -152,6 +155,7 @@ impl Engine {
             stable_of_canaries: rollouts::StableOfCanaries::new(),
             ingress_subsets: RecentSubsets::default(),
             egress_subsets: RecentSubsets::default(),
+            retired_offers: RetiredOffers::default(),
             interner: XdsInterner::default(),
             certificates,
             endpoint_health,
@@ -220,7 +224,7 @@ impl Engine {
         let mut statuses = self.containment.statuses.subscribe();
         let certificates = self.certificates.clone();
         loop {
-            let subset_expiry = self.next_subset_expiry();
+            let destination_expiry = self.next_destination_expiry();
             let search_expiry = self.containment.next_deadline();
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -230,8 +234,8 @@ impl Engine {
                     None => return,
                 },
                 Some(request) = self.requests.recv() => self.handle_requests(request).await,
-                Some(()) = OptionFuture::from(subset_expiry.map(sleep_until)) => {
-                    self.expire_subsets().await;
+                Some(()) = OptionFuture::from(destination_expiry.map(sleep_until)) => {
+                    self.expire_destinations().await;
                 }
                 Ok(()) = statuses.changed() => self.handle_feedback().await,
                 Some(()) = OptionFuture::from(search_expiry.map(sleep_until)) => {
@@ -275,6 +279,7 @@ impl Engine {
         for key in keys.clone() {
             self.excluded.update(key, &self.overlay.view());
         }
+        self.retired_offers.record_batch(batch);
         self.traffic_health.record_changes(&batch.changes);
         self.endpoint_health.record_changes(keys, clock::now());
         let mut affected = self.update_indexes(|index| candidate::apply_to_index(index, batch));

@@ -106,7 +106,8 @@ impl ResolvedGateway {
             .filter(|policy| policy.receives())?;
         let mut offers = BTreeMap::new();
         for (used, service) in self.services.iter().chain(&self.staged_offers) {
-            if service.is_offered {
+            // Zones that published what they have retired would keep it alive for each other.
+            if service.is_offered && !service.is_retired {
                 offers
                     .entry((&used.service, used.port))
                     .or_insert_with(|| OfferedService {
@@ -131,10 +132,10 @@ impl ResolvedGateway {
     }
 
     /// Returns the Service ports that other `versions` of the Gateway offer, and this one does not.
-    pub(crate) fn missing_offers<'a>(
+    pub fn missing_offers<'a>(
         &self,
         versions: impl Iterator<Item = &'a Arc<Self>>,
-    ) -> ServicePorts {
+    ) -> OrdMap<ServicePortUse, Arc<ResolvedService>> {
         let mut missing = ServicePorts::new();
         if !self
             .failover
@@ -280,6 +281,7 @@ impl FailoverTable {
                 hosts: Vec::new(),
                 ignored: Vec::new(),
                 is_offered: false,
+                is_retired: false,
                 failover: None,
             },
         };

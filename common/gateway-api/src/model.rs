@@ -41,7 +41,7 @@ pub struct ResolvedGateway {
     pub allows_external_name: bool,
     /// Every Service port that the attached routes use.
     pub services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
-    /// The Service ports that only another version of a running rollout offers to other zones.
+    /// The Service ports that it offers to other zones only for another version: a rollout's, or an earlier one.
     pub staged_offers: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     /// Every mesh service that the attached routes use, with the number of references.
     pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,

@@ -14,7 +14,7 @@ use torii_index::{EgressView, IngressView};
 use torii_resource::tags::Tags;
 
 /// How far a client's configuration may lag behind that of an ingress or egress.
-const RETENTION: Duration = Duration::from_secs(60);
+pub(super) const RETENTION: Duration = Duration::from_secs(60);
 
 /// A mesh and a service in it.
 type ServiceId = (Arc<str>, Arc<str>);

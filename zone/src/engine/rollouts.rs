@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use torii_api_types::rollout::RolloutZoneStatus;
 use torii_api_types::status::ProblemCode;
 use torii_index::{AffectedProxies, Index, ProxyId};
@@ -16,6 +18,7 @@ use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::Batch;
 
 use super::render::GroupRenderers;
+use super::retired_offers::RetiredOffers;
 use super::{Candidate, Engine};
 use crate::problem::problem;
 
@@ -89,21 +92,23 @@ impl Engine {
         update: impl Fn(&mut Index) -> AffectedProxies,
     ) -> AffectedProxies {
         let mut affected = self.update_each_index(update);
-        if !self.staged.is_empty() {
-            self.share_offers(&mut affected);
-        }
+        self.share_offers(&mut affected);
         affected
     }
 
     /// Makes every failover port offer the Services of all versions. Other zones can serve any of them, and
     /// cannot tell a canary from a stable replica.
-    fn share_offers(&mut self, affected: &mut AffectedProxies) {
+    pub(super) fn share_offers(&mut self, affected: &mut AffectedProxies) {
         let mut versions = vec![self.index.api_gateways().clone()];
         versions.extend(
             self.candidate_indexes()
                 .map(|index| index.api_gateways().clone()),
         );
-        let offering = self.update_each_index(|index| index.offer_versions(&versions));
+        let is_offered_elsewhere = |offer: &_| self.index.is_offered_elsewhere(offer);
+        let retired = self
+            .retired_offers
+            .update(&versions, is_offered_elsewhere, Instant::now());
+        let offering = self.update_each_index(|index| index.offer_versions(&versions, &retired));
         affected.proxies.extend(offering.proxies);
     }
 
@@ -152,7 +157,10 @@ impl Engine {
     /// Derives the candidates again, after the stable index was replaced.
     pub(super) fn restage(&mut self, affected: &mut AffectedProxies) {
         let rollouts = self.staged.drain(..).map(|staged| staged.rollout).collect();
+        // A snapshot does not say which permissions were withdrawn.
+        self.retired_offers = RetiredOffers::default();
         self.stage(rollouts, affected);
+        self.share_offers(affected);
     }
 
     fn stage(&mut self, rollouts: Vec<ServedRollout>, affected: &mut AffectedProxies) {
@@ -202,7 +210,7 @@ impl Engine {
     /// Returns a candidate that has no changes yet.
     pub(super) fn candidate(&self) -> Candidate {
         let mut index = self.index.clone();
-        index.offer_versions(&[]);
+        index.offer_versions(&[], &[]);
         Candidate {
             index,
             groups: self.groups.clone(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
-use torii_index::ProxyId;
+use torii_index::{AffectedProxies, ProxyId};
 use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress, reuse_zone_proxy_port};
 use torii_render::PortReuse;
 use torii_store::View;
@@ -72,21 +72,28 @@ impl Engine {
         })
     }
 
-    /// Returns when [`Self::expire_subsets`] next has work.
-    pub(super) fn next_subset_expiry(&self) -> Option<Instant> {
-        let ingress = self.ingress_subsets.next_expiry();
-        let egress = self.egress_subsets.next_expiry();
-        ingress.into_iter().chain(egress).min()
+    /// Returns when [`Self::expire_destinations`] next has work.
+    pub(super) fn next_destination_expiry(&self) -> Option<Instant> {
+        let expiries = [
+            self.ingress_subsets.next_expiry(),
+            self.egress_subsets.next_expiry(),
+            self.retired_offers.next_expiry(),
+        ];
+        expiries.into_iter().flatten().min()
     }
 
-    /// Removes the subsets that no route has used for a while from the ingresses and egresses.
-    pub(super) async fn expire_subsets(&mut self) {
+    /// Removes what no route has used for a while from the ingresses, egresses and failover ports.
+    pub(super) async fn expire_destinations(&mut self) {
         self.ingress_subsets.expire(Instant::now());
         self.egress_subsets.expire(Instant::now());
+        let mut affected = AffectedProxies::default();
+        self.share_offers(&mut affected);
         let connected = self.snapshots.connected_proxies().into_iter();
-        let zone_proxies = connected.filter(ProxyId::is_zone_proxy).collect();
+        affected
+            .sidecars
+            .extend(connected.filter(ProxyId::is_zone_proxy));
         let progress = self.progress.borrow().clone();
-        self.render(zone_proxies, progress).await;
+        self.process_affected(affected, progress).await;
     }
 
     /// Returns the connected proxies to render for these due certificates. Certificates of

@@ -95,6 +95,7 @@ pub(crate) fn local_service(
         endpoints,
         hosts,
         is_offered: false,
+        is_retired: false,
         failover: None,
     })
 }

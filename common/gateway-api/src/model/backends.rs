@@ -152,6 +152,8 @@ pub struct ResolvedService {
     pub ignored: Vec<(&'static str, &'static str)>,
     /// Whether the Gateway's failover port leads to it.
     pub is_offered: bool,
+    /// Whether no route here names it any more, so that it is offered only to zones that lag behind.
+    pub is_retired: bool,
     /// Set if other zones may serve it.
     pub failover: Option<Box<ServiceZones>>,
 }

@@ -15,11 +15,12 @@ use torii_resource::meta::label;
 use torii_resource::{JsonKind as _, Resource, ResourceKey};
 
 use super::GatewayResolver;
+use crate::backend::resolve_service;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
 use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, why_unsupported};
-use crate::model::ResolvedGateway;
+use crate::model::{ResolvedGateway, ServicePortUse};
 use crate::reference::ApiFailure;
 
 /// The most backends that a condition names.
@@ -50,15 +51,29 @@ impl GatewayResolver {
     }
 
     /// Makes each failover port also offer what it does in these `versions` of the [Gateways](Self::gateways),
-    /// in place of those of the last call. Returns whether that needs a [`Self::flush`].
+    /// and the `retired` Service ports of each Gateway, in place of those of the last call. Returns whether
+    /// that needs a [`Self::flush`].
     pub fn offer_versions(
         &mut self,
         versions: &[OrdMap<NamespacedName, Arc<ResolvedGateway>>],
+        retired: &[(ServicePortUse, NamespacedName)],
     ) -> bool {
         let mut staged = BTreeMap::new();
         for (name, gateway) in &self.resolved {
-            let missing =
+            let mut missing =
                 gateway.missing_offers(versions.iter().filter_map(|version| version.get(name)));
+            for user in retired.iter().filter(|(_, user)| user == name) {
+                // It is resolved anew, because the address of a deleted pod can go to any other.
+                if !gateway.services.contains_key(&user.0)
+                    && let Some(mut service) = resolve_service(user, &self.objects, &self.policies)
+                    && service.is_offered
+                {
+                    service.is_retired = true;
+                    missing
+                        .entry(user.0.clone())
+                        .or_insert_with(|| Arc::new(service));
+                }
+            }
             if missing != gateway.staged_offers {
                 self.dirty_outputs.insert(name.clone());
             }
@@ -68,6 +83,13 @@ impl GatewayResolver {
         }
         self.objects.failover.staged = staged;
         !self.dirty_outputs.is_empty()
+    }
+
+    /// Returns whether another zone last published a Service port of a Gateway, so that its routes name it.
+    pub fn is_offered_elsewhere(&self, (used, gateway): &(ServicePortUse, NamespacedName)) -> bool {
+        let key = (used.service.clone(), used.port);
+        let ports = self.objects.failover.ports_in(gateway, &ZoneList::Any);
+        ports.iter().any(|port| port.services.contains_key(&key))
     }
 
     /// Like [`Self::put`], for a FailoverPort. The zone's own are ignored.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use torii_gateway_api::{
-    FoundService, GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway,
+    FoundService, GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway, ServicePortUse,
 };
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::labels::ORIGIN_GLOBAL;
@@ -41,17 +41,23 @@ impl Index {
         self.meshes.get(&id.mesh)?.group_of(&id.name)?.api_gateway()
     }
 
-    /// Makes each failover port also offer what it does in these `versions` of [`Self::api_gateways`], in
-    /// place of those of the last call.
+    /// Makes each failover port also offer what it does in these `versions` of [`Self::api_gateways`], and
+    /// the `retired` Service ports of each Gateway, in place of those of the last call.
     pub fn offer_versions(
         &mut self,
         versions: &[imbl::OrdMap<NamespacedName, Arc<ResolvedGateway>>],
+        retired: &[(ServicePortUse, NamespacedName)],
     ) -> AffectedProxies {
         let mut affected = AffectedProxies::default();
-        if self.gateway_api.offer_versions(versions) {
+        if self.gateway_api.offer_versions(versions, retired) {
             self.refresh_gateway_api(&mut affected);
         }
         affected
+    }
+
+    /// Returns whether another zone last published a Service port of a Gateway, so that its routes name it.
+    pub fn is_offered_elsewhere(&self, offer: &(ServicePortUse, NamespacedName)) -> bool {
+        self.gateway_api.is_offered_elsewhere(offer)
     }
 
     pub(super) fn put_gateway_api(

@@ -81,7 +81,8 @@ impl Index {
             let all = gateway.uses_of(&first);
             all.filter_map(|(used, backend)| (used.usage != BackendUse::Udp).then_some(backend))
         };
-        let resolved = uses().next()?;
+        // Its owner may have stopped a backend that no route names.
+        let resolved = uses().find(|backend| !backend.is_retired)?;
         let zones = uses().flat_map(|backend| &backend.failover);
         let remote: BTreeSet<_> = zones
             .flat_map(|zones| &zones.ready)
