@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import signal
 import ssl
 
 import pytest
@@ -10,7 +9,7 @@ import websockets.sync.client
 
 from chaos.harness.clients import HOST, open_socket, request
 from chaos.local import services
-from chaos.local.deployment import DRAIN_SECONDS, ZONES, proxy_name
+from chaos.local.deployment import DRAIN_SECONDS, ZONES, proxy_name, suspended
 from chaos.local.resources import certificate_secrets, policy
 from chaos.local.services import SERVICES, Certificate
 from chaos.rollout.replicas import APIS, HTTP, IGNORE_TIMING, PAUSE, backends, stage, wait
@@ -35,16 +34,6 @@ def complete(rollout):
     rollout.wait_for("Paused", stage=1)
     rollout.command("promote")
     return rollout.wait_for("Completed")
-
-
-@contextlib.contextmanager
-def suspended(agent):
-    """Stops an agent, so that its Envoy keeps serving but gets no update."""
-    agent.child.send_signal(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        agent.child.send_signal(signal.SIGCONT)
 
 
 @pytest.mark.parametrize("api", APIS)
@@ -206,21 +195,26 @@ def remote_service(deployment, site):
     deployment.apply(mesh)
 
 
+def route_to(site, name, service, **tags):
+    document = site.route(name, f"/{name}")
+    document["conf"]["http"]["rules"][0]["backends"] = [{"destination": {"kuma.io/service": service, **tags}}]
+    return document
+
+
+def partner():
+    """Returns an ExternalService whose backend is green."""
+    tags = {"kuma.io/service": "partner", "kuma.io/protocol": "http"}
+    return {"type": "ExternalService", "mesh": "default", "name": "partner", "networking": {"address": f"127.0.0.1:{backends()['green'].port}"}, "tags": tags}
+
+
 @pytest.mark.parametrize("api", ["MeshGatewayRoute"])
 def test_case_17_zone_proxies_accept_destinations_of_both_versions(deployment, site, remote_service):
-    def route(name, service, **tags):
-        document = site.route(name, f"/{name}")
-        document["conf"]["http"]["rules"][0]["backends"] = [{"destination": {"kuma.io/service": service, **tags}}]
-        return document
-
-    external = {"type": "ExternalService", "mesh": "default", "name": "partner", "networking": {"address": f"127.0.0.1:{backends()['green'].port}"}}
-    external["tags"] = {"kuma.io/service": "partner", "kuma.io/protocol": "http"}
-    site.serve(*(route(name, remote_service, version="blue") for name in ("app", "partner")), flags=())
+    site.serve(*(route_to(site, name, remote_service, version="blue") for name in ("app", "partner")), flags=())
     # The previous route also answers /app with "blue".
     with site.traffic(path="/partner", rate=10) as traffic:
         traffic.wait_for("blue")
     with site.traffic(rate=20) as to_subset, site.traffic(path="/partner", rate=20) as to_partner:
-        change = [route("app", remote_service, version="green"), route("partner", "partner"), external]
+        change = [route_to(site, "app", remote_service, version="green"), route_to(site, "partner", "partner"), partner()]
         rollout = site.roll_out(change, stage("east"), PAUSE)
         for traffic in (to_subset, to_partner):
             traffic.wait_for("green", [rollout.canary()])
@@ -235,6 +229,22 @@ def test_case_17_zone_proxies_accept_destinations_of_both_versions(deployment, s
         for traffic in (to_subset, to_partner):
             traffic.wait_for("green")
             assert traffic.results() == {"blue", "green"}
+
+
+@pytest.mark.parametrize("api", ["MeshGatewayRoute"])
+def test_egress_serves_canary_that_learns_late_of_an_abort(deployment, site, remote_service):
+    site.serve(route_to(site, "partner", remote_service, version="blue"), flags=())
+    with site.traffic(path="/partner", rate=20) as traffic:
+        traffic.wait_for("blue")
+    with site.traffic(path="/partner", rate=20) as traffic:
+        rollout = site.roll_out([route_to(site, "partner", "partner"), partner()], stage("east"), PAUSE)
+        canary = rollout.canary()
+        traffic.wait_for("green", [canary])
+        with suspended(deployment.processes[proxy_name(canary)]):
+            rollout.command("abort")
+            traffic.wait_for("green", [canary], count=3 * DRAIN_SECONDS * traffic.rate)
+        traffic.wait_for("blue")
+        assert traffic.results() == {"blue", "green"}
 
 
 @pytest.mark.parametrize("api", ["HTTPRoute"])

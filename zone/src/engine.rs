@@ -24,12 +24,12 @@ pub(crate) mod snapshot_cache;
 mod status;
 mod zone_proxies;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use torii_ads::ProxyStatusTable;
@@ -108,6 +108,9 @@ pub(crate) struct Engine {
     ingress_subsets: RecentSubsets,
     egress_subsets: RecentSubsets,
     retired_offers: RetiredOffers,
+    /// The candidates of rollouts that have just ended, oldest first, each with its expiry. Their canaries
+    /// may still send to the egresses.
+    ended: VecDeque<(Instant, Index)>,
     interner: XdsInterner,
     certificates: ProxyCertificates,
     endpoint_health: EndpointHealthTracker,
@@ -156,6 +159,7 @@ impl Engine {
             ingress_subsets: RecentSubsets::default(),
             egress_subsets: RecentSubsets::default(),
             retired_offers: RetiredOffers::default(),
+            ended: VecDeque::new(),
             interner: XdsInterner::default(),
             certificates,
             endpoint_health,

@@ -17,6 +17,7 @@ use torii_resource::tags::SERVICE;
 use torii_status_proto::status::v1::{Problem, Severity};
 use torii_store::Batch;
 
+use super::recent_subsets::RETENTION;
 use super::render::GroupRenderers;
 use super::retired_offers::RetiredOffers;
 use super::{Candidate, Engine};
@@ -24,6 +25,8 @@ use crate::problem::problem;
 
 /// Maximum number of resources of a rollout that get a warning.
 const MAX_WARNINGS: usize = 100;
+/// Maximum number of ended candidates to keep. Each costs an update for every change.
+const MAX_ENDED: usize = 2;
 
 /// What the engine serves of a rollout.
 #[derive(Clone, Debug)]
@@ -130,6 +133,12 @@ impl Engine {
                 .sidecars
                 .extend(in_candidate.sidecars.into_iter().filter(is_user));
         }
+        for (_, index) in &mut self.ended {
+            let sidecars = update(index).sidecars.into_iter();
+            affected
+                .sidecars
+                .extend(sidecars.filter(ProxyId::is_egress));
+        }
         affected
     }
 
@@ -159,6 +168,7 @@ impl Engine {
         let rollouts = self.staged.drain(..).map(|staged| staged.rollout).collect();
         // A snapshot does not say which permissions were withdrawn.
         self.retired_offers = RetiredOffers::default();
+        self.ended.clear();
         self.stage(rollouts, affected);
         self.share_offers(affected);
     }
@@ -198,11 +208,16 @@ impl Engine {
                 .sidecars
                 .extend(connected.filter(ProxyId::is_zone_proxy));
         }
-        switched.extend(
-            dropped
-                .into_iter()
-                .flat_map(|staged| staged.rollout.canaries),
-        );
+        for StagedVersion { rollout, candidate } in dropped {
+            switched.extend(rollout.canaries);
+            if self.index.egresses().next().is_some() {
+                if self.ended.len() == MAX_ENDED {
+                    self.ended.pop_front();
+                }
+                self.ended
+                    .push_back((Instant::now() + RETENTION, candidate.index));
+            }
+        }
         switched.retain(|id| self.index.view(id).is_some());
         affected.proxies.extend(switched);
     }

@@ -41,8 +41,10 @@ impl Engine {
             (render_ingress(&view, tunnel), view.proxy.clone())
         } else {
             let mut view = self.index.egress(id)?;
+            let ended = self.ended.iter().map(|(_, index)| index);
             for candidate in self
                 .candidate_indexes()
+                .chain(ended)
                 .filter_map(|index| index.egress(id))
             {
                 view.add_destinations(candidate);
@@ -78,6 +80,7 @@ impl Engine {
             self.ingress_subsets.next_expiry(),
             self.egress_subsets.next_expiry(),
             self.retired_offers.next_expiry(),
+            self.ended.front().map(|(expiry, _)| *expiry),
         ];
         expiries.into_iter().flatten().min()
     }
@@ -86,6 +89,7 @@ impl Engine {
     pub(super) async fn expire_destinations(&mut self) {
         self.ingress_subsets.expire(Instant::now());
         self.egress_subsets.expire(Instant::now());
+        self.ended.retain(|(expiry, _)| *expiry > Instant::now());
         let mut affected = AffectedProxies::default();
         self.share_offers(&mut affected);
         let connected = self.snapshots.connected_proxies().into_iter();
