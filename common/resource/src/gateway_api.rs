@@ -106,6 +106,15 @@ pub fn zone_identity(gateway: &NamespacedName, zone: &str) -> String {
     format!("torii://gateway/{gateway}/{zone}")
 }
 
+/// Turns a value of [`GATEWAY_TAG`] that is `NAME.NAMESPACE` into `NAMESPACE/NAME`. `kuma-dp` refuses a slash in a tag.
+pub fn normalize_gateway_tag(value: &mut String) {
+    if !value.contains('/')
+        && let Some((name, namespace)) = value.rsplit_once('.')
+    {
+        *value = NamespacedName::new(namespace, name).to_string();
+    }
+}
+
 /// Returns the Gateway that a proxy with these tags may serve. The service tag is the one that the
 /// proxy's token is checked for, so it decides who gets the Gateway's private keys.
 pub fn claimed_gateway(tags: &Tags) -> Option<NamespacedName> {

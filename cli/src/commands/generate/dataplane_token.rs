@@ -7,6 +7,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_auth::DataplaneRole;
+use torii_resource::gateway_api::{GATEWAY_TAG, normalize_gateway_tag};
 use torii_resource::tags::SERVICE;
 
 use crate::commands::connect;
@@ -110,6 +111,11 @@ impl DataplaneToken {
             }
             self.proxy_type = proxy.role.map(|role| role.to_string());
             (self.name, self.mesh, self.tags) = (proxy.name, proxy.mesh, proxy.tags);
+        }
+        for (key, value) in &mut self.tags {
+            if key == GATEWAY_TAG {
+                normalize_gateway_tag(value);
+            }
         }
         if !self.tags.iter().any(|(key, _)| key == SERVICE) {
             let effect = if self.name.is_empty() {

@@ -10,6 +10,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 
+use crate::gateway_api::{GATEWAY_TAG, normalize_gateway_tag};
 use crate::kind::{
     Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Mode, Scope, SyncFlags,
 };
@@ -77,6 +78,11 @@ impl Kind for Dataplane {
         let Some(networking) = &mut spec.networking else {
             return;
         };
+        if let Some(gateway) = &mut networking.gateway
+            && let Some(tag) = gateway.tags.get_mut(GATEWAY_TAG)
+        {
+            normalize_gateway_tag(tag);
+        }
         if let Mode::Zone(zone) = context.mode {
             for tags in Self::tag_sets_mut(networking) {
                 tags.insert(tags::ZONE.to_owned(), zone.clone());

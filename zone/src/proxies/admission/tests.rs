@@ -117,6 +117,23 @@ async fn proxy_of_a_gateway_needs_a_token_for_that_gateway() {
 }
 
 #[tokio::test]
+async fn proxy_names_its_gateway_in_a_form_that_kuma_dp_accepts() {
+    const SERVICE: &str = "edge_shop_gateway";
+    let zone = TestZone::synced().await;
+    let mut dataplane: serde_json::Value = serde_json::from_str(&gateway("gw", SERVICE)).unwrap();
+    dataplane["networking"]["gateway"]["tags"]["torii.io/gateway"] = "edge.shop".into();
+    let dataplane = dataplane.to_string();
+    for (listed, expected) in [
+        ("bank/edge", Some(Code::Unauthenticated)),
+        ("shop/edge", None),
+    ] {
+        let token = tags_token([("kuma.io/service", SERVICE), ("torii.io/gateway", listed)]);
+        let admitted = admit(&zone, &call("gw", Some(&token), Some(&dataplane))).await;
+        assert_eq!(admitted.err(), expected, "{listed}");
+    }
+}
+
+#[tokio::test]
 async fn excluded_proxy_cannot_register_or_reconnect_and_is_reported() {
     let zone = TestZone::synced().await;
     let rejected = Some(Code::InvalidArgument);
