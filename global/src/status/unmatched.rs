@@ -11,7 +11,7 @@ use torii_store::View;
 
 /// Removes the reports about a global policy whose reference matches in another zone. Most Gateways
 /// and Services exist in only some of the zones that receive the policy. A Kuma zone reports no
-/// references, so the top-level target may be one of its proxies.
+/// references, so the top-level target or a client may be one of its proxies.
 pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) {
     // The number of reports about each field of each policy.
     let mut reports: BTreeMap<(ResourceKey, String), usize> = BTreeMap::new();
@@ -67,7 +67,10 @@ fn count_candidate_zones(
 
 /// Returns whether a zone that does not report the reference in `field` may have its target.
 fn may_have_target(zone: &ReportedZone, field: &str) -> bool {
-    zone.reports_proxies() || zone.kind == ZoneKind::Kuma && field == "spec.targetRef"
+    let selects_proxies = field == "spec.targetRef"
+        || field.starts_with("spec.from[")
+        || field.starts_with("sources[");
+    zone.reports_proxies() || zone.kind == ZoneKind::Kuma && selects_proxies
 }
 
 /// Returns the zones that receive a policy, if it was written at the global control plane.
@@ -76,4 +79,24 @@ fn receiving_zones(policy: &ResourceKey, view: &View) -> Option<ZoneSelection> {
     let policy = view.get(policy)?;
     (policy.label(label::ORIGIN) != Some(labels::ORIGIN_ZONE))
         .then(|| ZoneSelection::from_labels(&mesh.labels))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kuma_zone_may_have_a_client_but_no_unknown_destination() {
+        let zone = ReportedZone {
+            kind: ZoneKind::Kuma,
+            ..ReportedZone::default()
+        };
+        for (field, expected) in [
+            ("spec.from[1].targetRef", true),
+            ("sources[0].match", true),
+            ("spec.to[0].targetRef", false),
+        ] {
+            assert_eq!(may_have_target(&zone, field), expected, "{field}");
+        }
+    }
 }
