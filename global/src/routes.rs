@@ -324,6 +324,9 @@ impl StatusSource for GlobalRouteState {
             .map(|zone| zone.name.clone())
             .collect();
         problems.extend(kuma_zones::problems(&view, &kuma));
+        for zone in &zones {
+            problems.extend(zones::kuma_support::problems(&view, zone));
+        }
         problems.extend(zones::withheld_secret_problems(&view));
         problems.extend(
             self.reconcile_status

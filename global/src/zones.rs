@@ -14,6 +14,7 @@ mod kuma_keys;
 mod kuma_proxies;
 mod kuma_queries;
 mod kuma_settings;
+pub(crate) mod kuma_support;
 mod latency;
 mod mesh_placement;
 mod placement_cache;

@@ -11,6 +11,7 @@ mod raft;
 mod resource;
 mod skew;
 mod sync_state;
+mod zone_kind;
 
 use std::collections::BTreeMap;
 
@@ -37,6 +38,7 @@ pub use resource::{
 };
 pub use skew::product_version;
 pub use sync_state::{at_revision, is_in_sync};
+pub use zone_kind::ZoneKind;
 
 /// Response to `GET /torii/status` on a global or zone control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -107,37 +109,6 @@ impl ControlPlaneRole {
             Self::Global => "global",
             Self::Zone => "zone",
         }
-    }
-}
-
-/// The product that a zone's control plane runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum ZoneKind {
-    /// Torii, which reports the state of its proxies.
-    Torii,
-    /// Kuma, which does not.
-    Kuma,
-    /// The zone has not connected since the responding node started.
-    #[default]
-    #[serde(other)]
-    Unknown,
-}
-
-impl ZoneKind {
-    /// Returns the name used in output and between nodes. Empty for `Unknown`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Torii => "torii",
-            Self::Kuma => "kuma",
-            Self::Unknown => "",
-        }
-    }
-
-    /// Reverses [`Self::as_str`].
-    pub fn from_name(name: &str) -> Self {
-        let mut known = [Self::Torii, Self::Kuma].into_iter();
-        known.find(|kind| kind.as_str() == name).unwrap_or_default()
     }
 }
 
@@ -252,6 +223,9 @@ pub struct ReportedZone {
     /// about revisions, so only `kumactl inspect` shows them.
     #[serde(skip)]
     pub kuma_proxies: Vec<ReportedProxy>,
+    /// What a Kuma zone has subscribed to.
+    #[serde(skip)]
+    pub kuma_support: Option<wire::KumaSupport>,
     /// What each policy changes, by its key in the zone. A policy that changes nothing has no entry.
     #[serde(skip)]
     pub policy_effects: BTreeMap<ResourceKey, PolicyEffect>,

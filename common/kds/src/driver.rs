@@ -184,7 +184,7 @@ where
 {
     let mut timers = Timers::default();
     let mut is_synced = false;
-    let mut answered: Option<crate::Checkpoint> = None;
+    let mut answered = None;
     let mut next_digest = digest_deadline(&sender);
     loop {
         let event = tokio::select! {
@@ -225,11 +225,13 @@ where
             is_synced = true;
             notify(sender::SenderAction::Synced);
         }
-        if let Some(checkpoint) = sender.answered_checkpoint()
-            && answered.as_ref() != Some(checkpoint)
-        {
-            answered = Some(checkpoint.clone());
-            notify(sender::SenderAction::Answered(checkpoint.clone()));
+        if let Some(checkpoint) = sender.answered_checkpoint() {
+            let result = Some((checkpoint.clone(), sender.subscribed_types().count()));
+            if answered != result {
+                answered = result;
+                let types = sender.subscribed_types().cloned().collect();
+                notify(sender::SenderAction::Answered(checkpoint.clone(), types));
+            }
         }
         timers.update(&sender);
     }

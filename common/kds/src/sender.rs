@@ -237,9 +237,9 @@ pub enum SenderAction {
     TooLarge(ResponseTooLarge),
     /// The initial sync is over ([`Sender::is_synced`]). The driver reports this once.
     Synced,
-    /// A foreign peer has replied to all changes up to this checkpoint
-    /// ([`Sender::answered_checkpoint`]). The driver reports each checkpoint once.
-    Answered(Checkpoint),
+    /// A foreign peer has replied to all changes up to this checkpoint ([`Sender::answered_checkpoint`]),
+    /// of the types that it has subscribed to. The driver reports each result once.
+    Answered(Checkpoint, Vec<KindName>),
 }
 
 /// A NACKed response, for status and metrics.

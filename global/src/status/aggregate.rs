@@ -16,7 +16,7 @@ use torii_kds::Checkpoint;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_resource::ResourceKey;
 use torii_status_proto::status::v1::{
-    NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
+    KumaSupport, NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
 };
 
 use super::zone_document::{unknown_zone, zone_document};
@@ -136,6 +136,7 @@ impl StatusAggregate {
                 local.state.report = None;
             }
         }
+        local.state.kuma_support = None;
         local.connection_number = connection.number;
         connection.kind.as_str().clone_into(&mut local.state.kind);
         local.state.connected = true;
@@ -270,10 +271,16 @@ impl StatusAggregate {
         state.report = Some(merge_reports(state.report.take(), apply_report));
     }
 
-    /// Records the checkpoint up to which a Kuma zone has replied to all changes.
-    pub(crate) fn record_kuma_progress(&mut self, zone: &str, checkpoint: &Checkpoint) {
+    /// Records the checkpoint up to which a Kuma zone has replied to all changes of what it supports.
+    pub(crate) fn record_kuma_progress(
+        &mut self,
+        zone: &str,
+        checkpoint: &Checkpoint,
+        support: KumaSupport,
+    ) {
         let state = &mut self.zone_mut(zone).state;
         if state.kind == ZoneKind::Kuma.as_str() {
+            state.kuma_support = Some(support);
             let report = state.report.get_or_insert_default();
             report.epoch = checkpoint.epoch;
             report.revision = checkpoint.revision.0;

@@ -21,7 +21,9 @@ use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
 use torii_status_proto::status::v1::status_peer_client::StatusPeerClient;
 use torii_status_proto::status::v1::status_peer_server::StatusPeer;
-use torii_status_proto::status::v1::{NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport};
+use torii_status_proto::status::v1::{
+    KumaSupport, NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport,
+};
 use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
 use super::aggregate::{Connection, Disconnect, ReportStream, SentStatuses, StatusAggregate};
@@ -143,9 +145,14 @@ impl SharedStatus {
     }
 
     /// Records the checkpoint up to which a Kuma zone has replied to all changes.
-    pub(crate) fn record_kuma_progress(&self, zone: &str, checkpoint: &Checkpoint) {
+    pub(crate) fn record_kuma_progress(
+        &self,
+        zone: &str,
+        checkpoint: &Checkpoint,
+        support: KumaSupport,
+    ) {
         self.update_local(|aggregate| {
-            aggregate.record_kuma_progress(zone, checkpoint);
+            aggregate.record_kuma_progress(zone, checkpoint, support);
             true
         });
     }

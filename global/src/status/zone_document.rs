@@ -73,6 +73,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
             .map(|proxy| proxy_document(is_current, invalid.contains(&proxy.id), proxy))
             .collect(),
         kuma_proxies: state.kuma_proxies.into_iter().map(Into::into).collect(),
+        kuma_support: state.kuma_support,
         policy_effects: document::policy_effects(&report.policy_effects.unwrap_or_default()),
         trust_bundle_digest: report.trust_bundle_digest,
         problems,

@@ -11,6 +11,7 @@ use torii_api_types::status::ZoneKind;
 use torii_kds::digest::DIGEST_INTERVAL;
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::kuma::KdsPeer;
+use torii_kds::scope::Variant;
 use torii_kds::sender::{self, InitialSyncMode, Sender, SenderAction, SenderEvent};
 use torii_kds::{Checkpoint, PROGRESS};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
@@ -29,7 +30,7 @@ use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
 use super::zone_view::ZoneView;
-use super::{encode, kuma_settings, recovery, rejection, zone_type};
+use super::{encode, kuma_settings, kuma_support, recovery, rejection, zone_type};
 use crate::cluster::cluster_id;
 use crate::metrics;
 use crate::status::aggregate::Connection;
@@ -122,6 +123,7 @@ async fn run_stream(
         zones,
         client,
         zone: &client.zone,
+        variant: peer.variant(),
         latency: SyncLatency::default(),
         retries: RetrySchedule::default(),
     };
@@ -289,6 +291,7 @@ struct ActionObserver<'a> {
     zones: &'a KdsServerState,
     client: &'a AuthenticatedZone,
     zone: &'a str,
+    variant: Variant,
     slot: SyncSlot<'a>,
     latency: SyncLatency,
     retries: RetrySchedule<KindName>,
@@ -300,8 +303,11 @@ impl ActionObserver<'_> {
         match action {
             SenderAction::Send(_) => {}
             SenderAction::Synced => self.slot.release(),
-            SenderAction::Answered(checkpoint) => {
-                zones.shared.record_kuma_progress(zone, &checkpoint)
+            SenderAction::Answered(checkpoint, kinds) => {
+                let support = kuma_support::new(self.variant, &kinds);
+                zones
+                    .shared
+                    .record_kuma_progress(zone, &checkpoint, support);
             }
             SenderAction::Acknowledged {
                 type_name,

@@ -116,7 +116,7 @@ impl AckTracker {
             SenderAction::Send(_)
             | SenderAction::Acknowledged { .. }
             | SenderAction::Synced
-            | SenderAction::Answered(_) => None,
+            | SenderAction::Answered(..) => None,
         }
     }
 }

@@ -169,6 +169,14 @@ impl Sender {
         }
     }
 
+    /// Returns the types that the peer has subscribed to.
+    pub fn subscribed_types(&self) -> impl Iterator<Item = &KindName> {
+        self.type_states
+            .iter()
+            .filter(|(_, state)| state.is_subscribed())
+            .map(|((_, name), _)| name)
+    }
+
     /// Returns the type and nonce of each unacknowledged response.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (&str, &str)> {
         let progress = self.pending_nonce(&KindName::new(PROGRESS));

@@ -119,7 +119,7 @@ fn describe(action: &SenderAction) -> String {
             format!("{} too large: {}", large.type_name, large.resources)
         }
         SenderAction::Synced => "synced".to_owned(),
-        SenderAction::Answered(checkpoint) => format!("answered {}", checkpoint.revision),
+        SenderAction::Answered(checkpoint, _) => format!("answered {}", checkpoint.revision),
     }
 }
 

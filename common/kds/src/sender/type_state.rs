@@ -106,7 +106,7 @@ impl TypeState {
 
     /// Returns whether the peer has replied to everything that can be sent.
     pub(super) fn is_answered(&self) -> bool {
-        let is_due = self.response_due || !self.dirty.is_empty();
+        let is_due = self.subscribed && (self.response_due || !self.dirty.is_empty());
         self.pending.is_none() && (!is_due || self.reported_size.is_some())
     }
 

@@ -3,11 +3,12 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds::{Dataplane, Mesh, Timeout, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
+use torii_testing::eventually;
 
 use super::fixture::{Downstream, Fixture, Upstream};
 use crate::zones::hold::{HoldState, state};
 use crate::zones::sync_limit::SyncLimits;
-use crate::zones::{adopt, kuma_settings};
+use crate::zones::{adopt, kuma_settings, kuma_support};
 
 fn hold_state(fixture: &Fixture) -> Option<HoldState> {
     state(&fixture.zones.store.view(), "east")
@@ -141,6 +142,40 @@ async fn unreadable_settings_replace_earlier_ones() {
     for (config, is_known) in [("{}", true), ("{", false), ("{}", true), ("", false)] {
         kuma_settings::record(store, "east", config).await.unwrap();
         assert_eq!(kuma_settings(&store.view(), "east").is_some(), is_known);
+    }
+    fixture.shutdown().await;
+}
+
+#[tokio::test]
+async fn resource_whose_kind_a_kuma_zone_lacks_is_reported() {
+    let fixture = Fixture::new().await;
+    create_mesh(&fixture, "default").await;
+    let timeout = Resource::new::<Timeout>("default", "slow", &kuma::Timeout::default());
+    fixture.commit(vec![create(timeout.clone())]).await;
+    let mut downstream = Downstream::open_unknown_kuma(&fixture, "Mesh").await;
+    Upstream::open(&fixture).await.send_proxies(&[]).await;
+    let is_reported = || {
+        let view = fixture.zones.store.view();
+        let problems = kuma_support::problems(&view, &fixture.zones.shared.all_zones(&view)[0]);
+        problems
+            .iter()
+            .any(|problem| problem.is_about(&timeout.key))
+    };
+    for expected in [true, false] {
+        if !expected {
+            downstream.resubscribe("Timeout").await;
+        }
+        let acknowledge = async {
+            loop {
+                let response = downstream.next().await.unwrap();
+                downstream.reply(&response, None).await;
+            }
+        };
+        let check = async || (is_reported() == expected).then_some(());
+        tokio::select! {
+            () = acknowledge => {}
+            () = eventually("the report follows the subscription", check) => {}
+        }
     }
     fixture.shutdown().await;
 }
