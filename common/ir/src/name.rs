@@ -40,6 +40,8 @@ pub const PORT_METADATA: &str = "x-torii-port";
 
 /// Start of the names of the secrets of logins. Envoy requests them after it acknowledges their routes.
 pub const LOGIN_SECRET_PREFIX: &str = "login:";
+/// Starts the name of each secret with a certificate of a Gateway.
+pub const CERTIFICATE_PREFIX: &str = "cert:";
 
 /// Returns the name of the on-demand certificate for a lowercase hostname on a port.
 pub fn on_demand_certificate(port: u32, hostname: &str) -> String {

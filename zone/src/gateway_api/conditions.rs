@@ -7,7 +7,7 @@ use torii_ads::ProxyStatus;
 use torii_api_types::gateway_api::{CONFIGURED, GatewayDeployment, reason, unknown};
 use torii_index::ProxyId;
 use torii_ir::Diagnostic;
-use torii_ir::name::SLOT_PREFIX;
+use torii_ir::name::{CERTIFICATE_PREFIX, SLOT_PREFIX};
 use torii_render::TypeUrl;
 use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED};
 use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, MESH_GROUP, NamespacedName};
@@ -186,8 +186,8 @@ impl GatewayProxies {
         addresses.collect()
     }
 
-    /// Returns the state for an object that uses the listeners, route configurations, slots, clusters
-    /// and endpoints whose names `uses` accepts. Every object counts as using resources of other types.
+    /// Returns the state for an object that uses the listeners, route configurations, slots, certificates,
+    /// clusters and endpoints whose names `uses` accepts. Every object counts as using all other resources.
     /// A resource that is served without its logs counts as rejected only with `needs_logs`.
     pub(super) fn delivery(
         &self,
@@ -197,6 +197,7 @@ impl GatewayProxies {
         let uses_resource = |(type_url, name): &(TypeUrl, String)| match type_url {
             TypeUrl::Listener | TypeUrl::Route | TypeUrl::Cluster | TypeUrl::Endpoint => uses(name),
             TypeUrl::ExtensionConfig if name.starts_with(SLOT_PREFIX) => uses(name),
+            TypeUrl::Secret if name.starts_with(CERTIFICATE_PREFIX) => uses(name),
             _ => true,
         };
         let is_used = |resource: &(TypeUrl, String)| {

@@ -156,7 +156,11 @@ impl GatewayApiTranslator {
 /// Returns the SDS name of a certificate. It depends neither on the content nor on whether the Secret
 /// is the zone's own, so a renewal changes no listener or cluster.
 fn certificate_name(resolved: &ResolvedCertificate) -> SecretName {
-    SecretName::new(format!("cert:{}", resolved.secret.resource_name()))
+    SecretName::new(format!(
+        "{}{}",
+        ir::name::CERTIFICATE_PREFIX,
+        resolved.secret.resource_name()
+    ))
 }
 
 fn certificate(resolved: &ResolvedCertificate) -> (SecretName, Arc<ir::Secret>) {

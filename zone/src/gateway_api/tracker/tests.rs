@@ -222,6 +222,26 @@ fn rejection_affects_only_what_envoy_does_not_have() {
 }
 
 #[test]
+fn rejected_certificate_affects_only_its_users() {
+    let mut proxies = GatewayProxies::default();
+    let status = ProxyStatus {
+        rejections: vec![Rejection {
+            type_url: TypeUrl::Secret,
+            resource: "cert:blog.shop".to_owned(),
+            message: "bad".to_owned(),
+            revision: Revision::ZERO,
+            is_served_without_logs: false,
+        }],
+        ..proxy_status(Some(2), Some(3), &[])
+    };
+    proxies.add_connected(&id("gw"), status);
+    for is_user in [true, false] {
+        let delivery = proxies.delivery(false, |_| is_user);
+        assert_eq!(delivery.configured(&edge(), Revision(3)).holds(), !is_user);
+    }
+}
+
+#[test]
 fn rejected_log_affects_only_client_traffic_policy() {
     let mut fixture = Fixture::served();
     fixture.put("HTTPRoute", "b", route());

@@ -2,11 +2,18 @@
 
 use torii_gateway_api::{ResolvedGateway, ResolvedListener, ResolvedRoute};
 
-use super::{backends, port};
+use super::{backends, certificate_name, port};
 
 /// Returns whether `name` is the Envoy listener of this listener's port, one of that port's route
-/// configurations or slots, or the cluster of a UDP port.
+/// configurations or slots, the cluster of a UDP port, or a certificate for its clients or backends.
 pub fn listener_uses(gateway: &ResolvedGateway, listener: &ResolvedListener, name: &str) -> bool {
+    let mut certificates = listener
+        .certificates
+        .iter()
+        .chain(&gateway.client_certificate);
+    if certificates.any(|certificate| certificate_name(certificate).as_str() == name) {
+        return true;
+    }
     let name = name
         .strip_prefix(torii_ir::name::SLOT_PREFIX)
         .unwrap_or(name);
