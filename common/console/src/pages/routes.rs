@@ -1,7 +1,9 @@
 //! A page of a gateway's routes, as a diagram and as tables.
 
+mod backends;
+
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use torii_api_types::explain::{BackendTrace, EndpointTrace};
@@ -16,6 +18,8 @@ use crate::view::chart::{DiagramNode, edge};
 use crate::view::widgets::{Tone, badge, count};
 use crate::{links, traffic};
 
+pub(super) use backends::{backends, endpoints};
+
 /// Title, left edge and width of each column of the diagram.
 const COLUMNS: [(&str, f64, f64); 4] = [
     ("Listeners", 1.0, 124.0),
@@ -25,8 +29,6 @@ const COLUMNS: [(&str, f64, f64); 4] = [
 ];
 const ROW_HEIGHT: f64 = 60.0;
 const TOP: f64 = 26.0;
-/// Number of endpoints that are listed for each backend and zone.
-const MAX_ENDPOINTS: usize = 6;
 
 /// The counters of one gateway.
 #[derive(Default)]
@@ -208,7 +210,7 @@ fn in_each_zone<'a>(
         .collect();
     found.sort_by_cached_key(|(zone_routes, backend)| {
         let has_errors = traffic::error_note(backend_row(&zone_routes.backends, backend)).is_some();
-        Reverse((is_failing(backend), has_errors))
+        Reverse((is_failing(backend), has_errors, !backend.zone.is_empty()))
     });
     found
 }
@@ -220,7 +222,8 @@ fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, Stri
         if is_failing(backend) {
             format!("{}: failing", zone_routes.zone)
         } else if !backend.zone.is_empty() {
-            format!("{}: fails over to {}", zone_routes.zone, backend.zone)
+            let rate = rate(backend_row(&zone_routes.backends, backend));
+            format!("{} → {} {rate}", zone_routes.zone, backend.zone)
         } else {
             format!(
                 "{}: {}",
@@ -425,68 +428,6 @@ pub(super) fn table(
                         }
                     }
                 }
-            }
-        }
-    }
-}
-
-/// Renders a row for each backend and zone, failing ones first.
-pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
-    let distinct = distinct_backends(&zones[0].list).into_iter();
-    let mut all: Vec<_> = distinct
-        .map(|backend| in_each_zone(zones, backend))
-        .collect();
-    all.sort_by_key(|rows| !rows.iter().any(|(_, backend)| is_failing(backend)));
-    // A service can have a cluster for each listener. Their rows differ only if their health does.
-    let mut seen = BTreeSet::new();
-    let rows = all.into_iter().flatten().filter(|(zone_routes, backend)| {
-        seen.insert((
-            zone_routes.zone.clone(),
-            backend_name(backend),
-            endpoints(backend).into_string(),
-        ))
-    });
-    html! {
-        table.backends {
-            thead { tr { th { "Service" } th { "From zone" } th { "Endpoints" } (traffic::headers()) } }
-            tbody {
-                @for (zone_routes, backend) in rows {
-                    tr data-zone=(zone_routes.zone) {
-                        th scope="row" { (backend_name(backend)) }
-                        td { (zone_routes.zone) }
-                        td { (endpoints(backend)) }
-                        (traffic::cells(backend_row(&zone_routes.backends, backend)))
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// Renders the endpoints of a backend by zone, failing ones first.
-pub(super) fn endpoints(backend: &BackendTrace) -> Markup {
-    let mut zones: BTreeMap<&str, Vec<&EndpointTrace>> = BTreeMap::new();
-    for endpoint in &backend.addresses {
-        zones.entry(&endpoint.zone).or_default().push(endpoint);
-    }
-    for endpoints in zones.values_mut() {
-        endpoints.sort_by_key(|endpoint| endpoint.answers != Some(false));
-    }
-    html! {
-        @if let Some(problem) = &backend.problem { p { (badge((Tone::Bad, "Failing"))) " " (problem.reason) } }
-        @if !backend.zone.is_empty() { p { "Fails over to zone " strong { (backend.zone) } } }
-        @for (zone, endpoints) in &zones {
-            div.chips {
-                @if !zone.is_empty() { span.muted { "in " (zone) } }
-                @for endpoint in endpoints.iter().take(MAX_ENDPOINTS) {
-                    @let (tone, health) = match endpoint.answers {
-                        Some(true) => (Tone::Good, "responding"),
-                        Some(false) => (Tone::Bad, "failing"),
-                        None => (Tone::Unknown, "health unknown"),
-                    };
-                    span class={ "badge " (tone.class()) } title=(endpoint.health) { (tone.symbol()) (endpoint.address) " " (health) }
-                }
-                @if endpoints.len() > MAX_ENDPOINTS { span.muted { "and " (endpoints.len() - MAX_ENDPOINTS) " more" } }
             }
         }
     }

@@ -43,3 +43,30 @@ fn failover_port_of_another_zone_does_not_make_backend_fail() {
         assert_eq!(is_failing(&backend), expected);
     }
 }
+
+#[test]
+fn failover_has_an_arrow_to_the_zone_that_serves() {
+    let [east, west] = [("east", "west"), ("west", "")].map(|(zone, serving)| {
+        let route = ListedRoute {
+            backends: vec![BackendTrace {
+                service: "app".to_owned(),
+                zone: serving.to_owned(),
+                endpoints: 1,
+                ..BackendTrace::default()
+            }],
+            ..ListedRoute::default()
+        };
+        ZoneRoutes {
+            zone: zone.to_owned(),
+            list: GatewayRouteList {
+                routes: vec![route],
+                ..GatewayRouteList::default()
+            },
+            backends: Vec::new(),
+        }
+    });
+    let (fails, summary) = backend_summary(&[&west, &east], &west.list.routes[0].backends[0]);
+    assert!(!fails && summary.starts_with("east → west"), "{summary}");
+    let table = backends(&[&west, &east]).into_string();
+    assert_eq!(table.matches("east → <strong>west").count(), 1, "{table}");
+}
