@@ -4224,6 +4224,12 @@ spec:
                     pattern: ^(100|[1-9][0-9]?)%$
                     x-kubernetes-int-or-string: true
                 type: object
+              loadBalancerDelaySeconds:
+                description: "Seconds that the load balancer needs to notice that a node has gained or lost a gateway pod: the interval of its health checks times their threshold. Pods stop and are replaced that much more slowly. Defaults to 20. Not used with the Service type `ClusterIP`."
+                format: int32
+                maximum: 3600.0
+                minimum: 0.0
+                type: integer
               podTemplate:
                 description: Additional settings for the gateway pods.
                 properties:
@@ -4749,8 +4755,8 @@ spec:
                 type: object
               replicas:
                 description: >-
-                  Number of gateway pods. If unset, one pod runs unless an autoscaler changes the
-                  count.
+                  Number of gateway pods. If unset, a new Gateway gets two, and an autoscaler can
+                  change the count.
                 format: int32
                 minimum: 1.0
                 type: integer
@@ -8105,6 +8111,12 @@ spec:
           spec:
             description: Desired pods and Service of an instance.
             properties:
+              loadBalancerDelaySeconds:
+                description: "Seconds that the load balancer needs to notice that a node has gained or lost a gateway pod: the interval of its health checks times their threshold. Pods stop and are replaced that much more slowly. Defaults to 20. Not used with the Service type `ClusterIP`."
+                format: int32
+                maximum: 3600.0
+                minimum: 0.0
+                type: integer
               podTemplate:
                 description: Additional settings for the gateway pods.
                 properties:

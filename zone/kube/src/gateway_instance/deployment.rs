@@ -19,7 +19,7 @@ use torii_resource::meta::label;
 
 use super::observed::ObservedDeployment;
 use super::settings::GatewaySettings;
-use super::template::TemplateMeta;
+use super::template::{ServiceType, TemplateMeta};
 use super::token::{self, TokenAnnotation};
 use super::workload::GatewayWorkload;
 use crate::cluster::FIELD_MANAGER;
@@ -32,9 +32,10 @@ use crate::resource_sync::CLUSTER_LABEL;
 const LISTEN_ADDRESSES_ENV: &str = "TORII_DP_EXTRA_LISTEN_ADDRESS";
 /// Annotation with the replica count that the instance last requested.
 const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
-/// Seconds that a terminating pod keeps serving normally, so that every node can remove it from the
-/// Service's endpoints first.
-const PRE_STOP_DELAY_SECS: i64 = 5;
+/// Seconds in which every node learns of a change of the Service's endpoints.
+const PROPAGATION_SECS: i32 = 5;
+/// Two health checks at an interval of 10 s, as the load balancers of most clouds have by default.
+const DEFAULT_LOAD_BALANCER_DELAY_SECS: i32 = 20;
 
 /// Inputs for building a workload's Deployment.
 pub(super) struct DeploymentInput<'a> {
@@ -76,10 +77,28 @@ impl DeploymentInput<'_> {
                     }),
                 }),
                 template: self.pod_template(),
+                // The old pod must stay until the load balancer uses the node of the new one.
+                min_ready_seconds: self.load_balancer_delay(),
                 ..DeploymentSpec::default()
             },
             status: None,
         }
+    }
+
+    /// Returns the seconds from a change of a pod until a load balancer has noticed it, if there can be one.
+    fn load_balancer_delay(&self) -> Option<i32> {
+        let spec = &self.workload.spec;
+        let delay = spec
+            .load_balancer_delay_seconds
+            .unwrap_or(DEFAULT_LOAD_BALANCER_DELAY_SECS);
+        (spec.service_type != ServiceType::ClusterIp && delay > 0)
+            .then(|| delay.saturating_add(PROPAGATION_SECS))
+    }
+
+    /// Returns the seconds for which a terminating pod keeps serving normally. It stays ready meanwhile,
+    /// because kube-proxy forwards to a terminating pod only then.
+    fn pre_stop_seconds(&self) -> i64 {
+        i64::from(self.load_balancer_delay().unwrap_or_default()) + i64::from(PROPAGATION_SECS)
     }
 
     /// Builds the pod template. The user's labels and annotations override the defaults. Keys owned
@@ -140,7 +159,7 @@ impl DeploymentInput<'_> {
                 self.proxy_annotations.drain_secs + STOP_TIMEOUT_SECS + 5,
             )
             .ok()
-            .map(|seconds| seconds + PRE_STOP_DELAY_SECS),
+            .map(|seconds| seconds + self.pre_stop_seconds()),
             security_context: Some(PodSecurityContext {
                 fs_group: template.security_context.fs_group,
                 run_as_non_root: Some(true),
@@ -221,7 +240,7 @@ impl DeploymentInput<'_> {
         container.lifecycle = Some(Lifecycle {
             pre_stop: Some(LifecycleHandler {
                 sleep: Some(SleepAction {
-                    seconds: PRE_STOP_DELAY_SECS,
+                    seconds: self.pre_stop_seconds(),
                 }),
                 ..LifecycleHandler::default()
             }),

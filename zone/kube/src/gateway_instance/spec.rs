@@ -70,6 +70,11 @@ pub(crate) struct InstanceSpec {
     pub(crate) replicas: Option<i32>,
     /// Type of the Service that exposes the gateway pods.
     pub(crate) service_type: ServiceType,
+    /// Seconds that the load balancer needs to notice that a node has gained or lost a gateway pod: the
+    /// interval of its health checks times their threshold. Pods stop and are replaced that much more
+    /// slowly. Defaults to 20. Not used with the Service type `ClusterIP`.
+    #[schemars(range(min = 0, max = 3600))]
+    pub(crate) load_balancer_delay_seconds: Option<i32>,
     /// Resource requests and limits of the gateway container. Replaces the defaults.
     #[schemars(schema_with = "schema::resource_requirements")]
     pub(crate) resources: Option<ResourceRequirements>,

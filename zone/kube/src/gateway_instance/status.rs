@@ -136,8 +136,14 @@ fn ready_condition(
         .deployment
         .as_ref()
         .and_then(|deployment| condition(deployment, "Available"));
+    // `Available` also waits for `minReadySeconds`, which only paces a rollout.
+    let are_all_ready = observed.deployment.as_ref().is_some_and(|deployment| {
+        let desired = deployment.spec.replicas.unwrap_or(1).max(1);
+        deployment.status.ready_replicas >= Some(desired)
+    });
     match available.and_then(|available| available.status.as_deref()) {
         Some("True") => {}
+        _ if are_all_ready => {}
         Some("False") => {
             return StatusCondition::new(
                 READY,

@@ -273,7 +273,7 @@ fn instance_annotations_configure_proxy() {
     ] {
         assert!(arguments.contains(argument), "{arguments}");
     }
-    assert_eq!(pod["terminationGracePeriodSeconds"], 110);
+    assert_eq!(pod["terminationGracePeriodSeconds"], 135);
     let environment = pod["containers"][0]["env"].as_array().unwrap();
     assert_eq!(
         environment

@@ -50,6 +50,7 @@ impl DaemonSetSettings {
             spec: DaemonSetSpec {
                 selector: objects.deployment.spec.selector,
                 template,
+                min_ready_seconds: objects.deployment.spec.min_ready_seconds,
                 ..DaemonSetSpec::default()
             },
             status: None,

@@ -39,6 +39,11 @@ pub(crate) struct GatewayParametersSpec {
     /// `ClusterIP` with `daemonSet`.
     #[schemars(with = "ServiceType")]
     service_type: Option<ServiceType>,
+    /// Seconds that the load balancer needs to notice that a node has gained or lost a gateway pod: the
+    /// interval of its health checks times their threshold. Pods stop and are replaced that much more
+    /// slowly. Defaults to 20. Not used with the Service type `ClusterIP`.
+    #[schemars(range(min = 0, max = 3600))]
+    load_balancer_delay_seconds: Option<i32>,
     /// Resource requests and limits of the gateway container. Replaces the defaults.
     #[schemars(schema_with = "schema::resource_requirements")]
     resources: Option<ResourceRequirements>,
@@ -159,6 +164,7 @@ impl GatewayParameters {
             spec: InstanceSpec {
                 replicas: spec.replicas,
                 service_type,
+                load_balancer_delay_seconds: spec.load_balancer_delay_seconds,
                 resources: spec.resources,
                 service_template: spec.service_template,
                 pod_template: spec.pod_template,

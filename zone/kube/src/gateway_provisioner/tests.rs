@@ -213,3 +213,35 @@ fn invalid_addresses_and_parameters_are_rejected() {
             .contains("ConfigMap")
     );
 }
+
+fn with_parameters(spec: &Value, observed: &ObservedInstance) -> WorkloadObjects {
+    let definition = gateway("edge", json!({}));
+    let parameters = ReferencedParameters {
+        class: GatewayParameters::new("class", serde_json::from_value(spec.clone()).unwrap()),
+        own: None,
+    };
+    objects(
+        &DesiredGateway::new(&definition, Ok(parameters)).unwrap(),
+        observed,
+    )
+}
+
+#[test]
+fn pod_outlasts_health_checks_of_its_load_balancer() {
+    for (parameters, min_ready, pre_stop) in [
+        (json!({}), json!(25), 30),
+        (json!({ "loadBalancerDelaySeconds": 90 }), json!(95), 100),
+        (json!({ "loadBalancerDelaySeconds": 0 }), Value::Null, 5),
+        (json!({ "serviceType": "ClusterIP" }), Value::Null, 5),
+    ] {
+        let deployment = with_parameters(&parameters, &ObservedInstance::default()).deployment;
+        let spec = json!(deployment.spec);
+        let pod = &spec["template"]["spec"];
+        assert_eq!(spec["minReadySeconds"], min_ready, "{parameters}");
+        assert_eq!(
+            pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"],
+            pre_stop
+        );
+        assert_eq!(pod["terminationGracePeriodSeconds"], pre_stop + 45);
+    }
+}

@@ -55,7 +55,7 @@ fn ready_requires_available_deployment_and_address() {
     let first = desired_for(&default_instance(), &ObservedInstance::default());
     let available = |status: &str| {
         let condition = json!({ "type": "Available", "status": status, "message": "too few" });
-        json!({ "replicas": 1, "readyReplicas": 1, "conditions": [condition] })
+        json!({ "replicas": 1, "readyReplicas": i32::from(status == "True"), "conditions": [condition] })
     };
     let status_for = |deployment: Value, address: bool| {
         let mut observed = applied(&first, deployment);
@@ -77,6 +77,10 @@ fn ready_requires_available_deployment_and_address() {
         ready(&status_for(available("True"), false)).1,
         "LoadBalancerAddressNotReady"
     );
+    // A new pod serves before `minReadySeconds` have passed.
+    let mut waiting = available("False");
+    waiting["readyReplicas"] = json!(1);
+    assert_eq!(ready(&status_for(waiting, true)).0, "True");
     let ready_status = status_for(available("True"), true);
     assert_eq!(ready(&ready_status), ("True", "Ready", ""));
     assert_eq!(
