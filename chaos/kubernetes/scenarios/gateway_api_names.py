@@ -25,5 +25,7 @@ def test_gateway_api_names(cluster):
         assert responses == {BACKENDS[name]}, (name, responses)
     # No Service selects the pods of an application together with those of a gateway, or of two gateways.
     for endpoint_slice in cluster.api.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices")["items"]:
-        assert len(endpoint_slice["endpoints"] or []) <= 1, endpoint_slice
+        pods = [endpoint["targetRef"]["name"] for endpoint in endpoint_slice["endpoints"] or [] if "targetRef" in endpoint]
+        replica_sets = {pod.rpartition("-")[0] for pod in pods}
+        assert len(replica_sets) <= 1, endpoint_slice
     delete_all(cluster)

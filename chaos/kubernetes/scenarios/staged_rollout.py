@@ -28,13 +28,15 @@ def test_staged_rollout(zones):
     write(STRATEGY)
     write(route("shop", {"name": "world"}, "first"))
     address = programmed_address(east, "world")
+    east.kubectl("wait --for=jsonpath={.status.readyReplicas}=2 deployment/world-torii --timeout=5m")
     east.wait_until("the route is served", lambda: http_get(address) == "first")
 
     with BackgroundTraffic(address, "first", "second"):
         # On a busy host, latency and the rate of requests vary too much for such a short baseline.
         write(route("shop", {"name": "world"}, "second"), "--rollout=manual --expect=slow,silent")
         wait_for("Paused")
-        assert http_get(address) == "second"
+        # One of the two pods is the canary.
+        assert {http_get(address) for _ in range(40)} == {"first", "second"}
         torii(global_cluster, "rollout promote")
         wait_for("Completed")
-    assert http_get(address) == "second"
+    assert {http_get(address) for _ in range(20)} == {"second"}

@@ -63,7 +63,10 @@ impl DeploymentInput<'_> {
         Deployment {
             metadata: workload.object_meta(workload.name.clone(), additional),
             spec: DeploymentSpec {
-                replicas: desired_replicas(workload.spec.replicas, self.observed),
+                replicas: match self.observed {
+                    Some(observed) => desired_replicas(workload.spec.replicas, observed),
+                    None => workload.spec.replicas.or(workload.initial_replicas),
+                },
                 selector: LabelSelector {
                     match_labels: Some(workload.selector.clone()),
                     ..LabelSelector::default()
@@ -261,10 +264,7 @@ pub(crate) fn gateway_origin(cluster: &str) -> String {
 /// A changed count in the instance always wins. Otherwise, a manager that scales the Deployment
 /// directly owns the count from then on. If no other manager owns the field, the current count is
 /// kept, because releasing the field would reset it to 1.
-fn desired_replicas(desired: Option<i32>, observed: Option<&ObservedDeployment>) -> Option<i32> {
-    let Some(observed) = observed else {
-        return desired;
-    };
+fn desired_replicas(desired: Option<i32>, observed: &ObservedDeployment) -> Option<i32> {
     let last_requested = observed
         .annotations()
         .get(REPLICAS_ANNOTATION)

@@ -24,6 +24,8 @@ pub(crate) struct GatewayWorkload {
     /// Labels and annotations of all objects and the pods. The templates override them.
     pub(crate) metadata: TemplateMeta,
     pub(crate) spec: InstanceSpec,
+    /// Number of pods of a new Deployment if `spec` has none. `None` leaves it to Kubernetes.
+    pub(crate) initial_replicas: Option<i32>,
 }
 
 /// Returns `true` if `owners` names `expected` as the controller.
@@ -44,6 +46,7 @@ impl GatewayInstance {
             tags: self.tags(""),
             metadata: TemplateMeta::default(),
             spec: self.spec.clone(),
+            initial_replicas: None,
         }
     }
 }

@@ -20,6 +20,8 @@ use crate::gateway_instance::{
 };
 use crate::proxy::ProxyAnnotations;
 
+/// With one pod, the loss of its node would be an outage.
+const INITIAL_REPLICAS: i32 = 2;
 /// Maximum length of a Service name and of a label value.
 const MAX_LABEL_LEN: usize = 63;
 /// The label that Gateway API defines for the objects that are created for a Gateway.
@@ -92,6 +94,7 @@ impl<'a> DesiredGateway<'a> {
             owner,
             metadata,
             spec,
+            initial_replicas: Some(INITIAL_REPLICAS),
         };
         if settings.daemon_set.is_none() {
             spread(&mut workload);

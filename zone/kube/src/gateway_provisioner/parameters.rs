@@ -32,7 +32,7 @@ use crate::proxy::ProxyAnnotations;
 )]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct GatewayParametersSpec {
-    /// Number of gateway pods. If unset, one pod runs unless an autoscaler changes the count.
+    /// Number of gateway pods. If unset, a new Gateway gets two, and an autoscaler can change the count.
     #[schemars(range(min = 1))]
     replicas: Option<i32>,
     /// Type of the Service that exposes the gateway pods. Defaults to `LoadBalancer`, or to

@@ -146,8 +146,12 @@ fn deployment_does_not_depend_on_listeners_or_on_having_been_applied() {
     let mut definition = gateway("edge", json!({}));
     let first = objects(&desired(&definition), &ObservedInstance::default());
     definition.ports.pop_last();
+    let mut deployment = json!(first.deployment);
+    deployment["metadata"]["managedFields"] = json!([
+        { "manager": "torii-kube", "operation": "Apply", "fieldsV1": { "f:spec": { "f:replicas": {} } } }
+    ]);
     let applied = ObservedInstance {
-        deployment: serde_json::from_value(json!(first.deployment)).unwrap(),
+        deployment: serde_json::from_value(deployment).unwrap(),
         ..ObservedInstance::default()
     };
     let second = objects(&desired(&definition), &applied);
