@@ -76,6 +76,7 @@ spec:
         kuma.io/sidecar-injection: disabled
       annotations:
         torii.io/scripts: {{ (.Files.Glob "files/*.sh").AsConfig | sha256sum | trunc 16 }}
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
         {{- with $providers }}
         torii.io/oidc-providers: {{ toJson . | sha256sum | trunc 16 | quote }}
         {{- end }}

@@ -43,6 +43,7 @@ spec:
         kuma.io/sidecar-injection: disabled
       annotations:
         kuma.io/{{ $kind }}: enabled
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

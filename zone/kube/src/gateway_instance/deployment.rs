@@ -122,6 +122,11 @@ impl DeploymentInput<'_> {
         let mut annotations = BTreeMap::from([
             ("kuma.io/gateway".to_owned(), "builtin".to_owned()),
             ("kuma.io/mesh".to_owned(), self.mesh.to_owned()),
+            // Cluster Autoscaler otherwise keeps the node of a pod with an `emptyDir`.
+            (
+                "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes".to_owned(),
+                "tmp".to_owned(),
+            ),
             (
                 "kuma.io/tags".to_owned(),
                 json!(self.workload.tags).to_string(),
