@@ -56,6 +56,9 @@ impl DeploymentInput<'_> {
         if let Some(replicas) = workload.spec.replicas {
             annotations.insert(REPLICAS_ANNOTATION.to_owned(), replicas.to_string());
         }
+        if workload.masquerades_clients() {
+            annotations.insert(MASQUERADE_TAG.to_owned(), "true".to_owned());
+        }
         let additional = TemplateMeta {
             annotations,
             ..TemplateMeta::default()
@@ -205,7 +208,7 @@ impl DeploymentInput<'_> {
         let spec = &self.workload.spec;
         let template = &spec.pod_template.spec.container.security_context;
         let mut tags = self.workload.tags.clone();
-        if spec.service_template.spec.external_traffic_policy == "Cluster" {
+        if self.workload.masquerades_clients() {
             tags.insert(MASQUERADE_TAG.to_owned(), "true".to_owned());
         }
         let dataplane = json!({

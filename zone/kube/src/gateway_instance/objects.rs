@@ -54,7 +54,7 @@ impl GatewayWorkload {
         };
         WorkloadObjects {
             deployment: input.build(),
-            service: build_service(self, ports),
+            service: build_service(self, ports, observed),
             token: is_new.then_some(token),
         }
     }

@@ -21,7 +21,7 @@ pub(crate) struct ObservedGatewayService {
     pub(crate) status: ServiceStatus,
 }
 
-/// Type and cluster IPs of a Service.
+/// Type, cluster IPs and traffic policy of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct ObservedClusterIps {
@@ -31,6 +31,8 @@ pub(crate) struct ObservedClusterIps {
     pub(crate) cluster_ip: String,
     #[serde(rename = "clusterIPs")]
     pub(crate) cluster_ips: Vec<String>,
+    #[serde(rename = "externalTrafficPolicy")]
+    pub(crate) external_traffic_policy: String,
 }
 
 /// Observed Deployment of an instance.
@@ -52,6 +54,14 @@ pub(crate) struct ObservedScale {
 }
 
 impl ObservedDeployment {
+    /// Returns whether all pods have the current template. Those that terminate do not count.
+    pub(super) fn is_rolled_out(&self) -> bool {
+        let status = &self.status;
+        status.observed_generation == self.metadata.generation
+            && status.updated_replicas == status.replicas
+            && status.ready_replicas > Some(0)
+    }
+
     /// Returns the field managers that own `spec.replicas`.
     pub(super) fn replica_managers(&self) -> impl Iterator<Item = &str> {
         self.managed_fields()

@@ -2,7 +2,10 @@
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::ResourceExt as _;
+use torii_resource::gateway_api::MASQUERADE_TAG;
 
+use super::observed::ObservedInstance;
 use super::template::ServiceType;
 use super::workload::GatewayWorkload;
 
@@ -19,7 +22,11 @@ pub(crate) fn service_port(name: String, protocol: &str, port: i32) -> ServicePo
 
 /// Builds the Service with only the fields that the workload controls. Kubernetes allocates the
 /// addresses and any other node ports.
-pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>) -> Service {
+pub(super) fn build_service(
+    workload: &GatewayWorkload,
+    ports: Vec<ServicePort>,
+    observed: &ObservedInstance,
+) -> Service {
     let template = &workload.spec.service_template;
     let mut metadata = template.metadata.clone();
     metadata
@@ -29,6 +36,9 @@ pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>)
     let spec = &template.spec;
     let non_empty = |value: &String| (!value.is_empty()).then(|| value.clone());
     let mut external_traffic_policy = non_empty(&spec.external_traffic_policy);
+    if workload.masquerades_clients() && !may_masquerade(observed) {
+        external_traffic_policy = None;
+    }
     // With Kubernetes' default, kube-proxy replaces each client's address with a node's, which an
     // allow list of private addresses admits.
     if workload.spec.service_type != ServiceType::ClusterIp {
@@ -51,5 +61,17 @@ pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>)
             ..ServiceSpec::default()
         }),
         status: None,
+    }
+}
+
+/// Returns whether no proxy would take the address of a node for a client's. Each learns from a tag
+/// in its pod that it must not, so the pods are replaced before the Service changes.
+fn may_masquerade(observed: &ObservedInstance) -> bool {
+    match (&observed.service, &observed.deployment) {
+        (Some(service), _) if service.spec.external_traffic_policy == "Cluster" => true,
+        (_, Some(deployment)) => {
+            deployment.annotations().contains_key(MASQUERADE_TAG) && deployment.is_rolled_out()
+        }
+        (service, None) => service.is_none(),
     }
 }

@@ -28,6 +28,13 @@ pub(crate) struct GatewayWorkload {
     pub(crate) initial_replicas: Option<i32>,
 }
 
+impl GatewayWorkload {
+    /// Returns whether the Service is to replace the address of each client with that of a node.
+    pub(super) fn masquerades_clients(&self) -> bool {
+        self.spec.service_template.spec.external_traffic_policy == "Cluster"
+    }
+}
+
 /// Returns `true` if `owners` names `expected` as the controller.
 pub(super) fn is_controlled_by(owners: &[OwnerReference], expected: &OwnerReference) -> bool {
     owners.iter().any(|owner| {

@@ -79,6 +79,8 @@ pub(super) struct ObservedDaemonSet {
 struct PodCounts {
     desired_number_scheduled: i32,
     current_number_scheduled: i32,
+    updated_number_scheduled: i32,
+    observed_generation: Option<i64>,
     number_ready: i32,
     number_unavailable: i32,
 }
@@ -104,6 +106,9 @@ impl From<ObservedDaemonSet> for ObservedDeployment {
             metadata,
             ..Self::default()
         };
+        observed.status.observed_generation = status.observed_generation;
+        observed.status.replicas = Some(status.current_number_scheduled);
+        observed.status.updated_replicas = Some(status.updated_number_scheduled);
         observed.status.ready_replicas = Some(status.number_ready);
         observed.status.unavailable_replicas = Some(status.number_unavailable);
         observed.status.conditions = Some(unavailable.into_iter().collect::<Vec<_>>());

@@ -249,3 +249,34 @@ fn pod_outlasts_health_checks_of_its_load_balancer() {
         assert_eq!(pod["terminationGracePeriodSeconds"], pre_stop + 45);
     }
 }
+
+#[test]
+fn service_masquerades_only_after_all_pods_know() {
+    let parameters =
+        json!({ "serviceTemplate": { "spec": { "externalTrafficPolicy": "Cluster" } } });
+    let policy = |observed: &ObservedInstance| {
+        json!(with_parameters(&parameters, observed).service)["spec"]["externalTrafficPolicy"]
+            .clone()
+    };
+    assert_eq!(policy(&ObservedInstance::default()), "Cluster");
+    let desired = with_parameters(&parameters, &ObservedInstance::default()).deployment;
+    let tagged = json!(desired.metadata.annotations);
+    for (annotations, observed_generation, updated, before, expected) in [
+        (&json!({}), 2, 2, "Local", "Local"),
+        (&tagged, 1, 2, "Local", "Local"),
+        (&tagged, 2, 1, "Local", "Local"),
+        (&tagged, 2, 2, "Local", "Cluster"),
+        // A later rollout does not change it back.
+        (&tagged, 2, 1, "Cluster", "Cluster"),
+    ] {
+        let status = json!({ "observedGeneration": observed_generation, "replicas": 2, "readyReplicas": 2, "updatedReplicas": updated });
+        let deployment = json!({ "metadata": { "generation": 2, "annotations": annotations }, "status": status });
+        let service = json!({ "spec": { "externalTrafficPolicy": before } });
+        let observed = ObservedInstance {
+            service: serde_json::from_value(service).unwrap(),
+            deployment: serde_json::from_value(deployment.clone()).unwrap(),
+            ..ObservedInstance::default()
+        };
+        assert_eq!(policy(&observed), expected, "{deployment}");
+    }
+}
