@@ -2,8 +2,8 @@
 
 import pytest
 
-from chaos.kubernetes.clients import http_get
-from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, programmed_address, resource, route
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import application, apply, delete_all, gateway, gateway_path, programmed_address, resource, route
 
 
 def allow(name, *addresses):
@@ -20,5 +20,20 @@ def test_gateway_api_client_address(cluster):
     address = programmed_address(cluster, "edge")
     cluster.wait_until("the client's own address is allowed", lambda: http_get(address, "/outside", port=80) == "shop")
     cluster.wait_until("the cluster's addresses exclude the client", lambda: http_get(address, "/inside", port=80) == "403")
+
+    # A quota holds back the pods that know about the new policy.
+    quota = resource("v1", "ResourceQuota", "pods", {"hard": {"pods": 1}})
+    apply(cluster, quota)
+    parameters = resource("torii.io/v1alpha1", "GatewayParameters", "edge", {"serviceTemplate": {"spec": {"externalTrafficPolicy": "Cluster"}}})
+    reference = {"group": "torii.io", "kind": "GatewayParameters", "name": "edge"}
+    policy = lambda: cluster.api.get("/api/v1/namespaces/default/services/edge-torii")["spec"]["externalTrafficPolicy"]
+    with BackgroundTraffic(address, "403", "500", path="/inside", port=80):
+        apply(cluster, parameters, gateway("edge", infrastructure={"parametersRef": reference}))
+        cluster.wait_until("the Gateway names the quota", lambda: "quota" in cluster.condition(gateway_path("edge"), "torii.io/Deployed")[2])
+        assert policy() == "Local"
+        cluster.kubectl("delete resourcequota pods")
+        cluster.wait_until("the Service changes", lambda: policy() == "Cluster")
+        cluster.wait_until("the route is closed", lambda: http_get(address, "/outside", port=80) == "500")
+    assert cluster.condition(gateway_path("edge"), "torii.io/Deployed")[0] is None
     delete_all(cluster)
     cluster.kubectl("delete authorizationpolicies --all")

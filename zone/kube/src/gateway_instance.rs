@@ -46,7 +46,7 @@ pub(crate) use reconcile::{
 pub(crate) use service::service_port;
 pub(crate) use settings::GatewaySettings;
 pub(crate) use spec::{GatewayInstance, InstanceSpec, resolve_mesh};
-pub(crate) use status::{InstanceError, service_addresses, unavailable_message};
+pub(crate) use status::{InstanceError, rollout_failure, service_addresses, unavailable_message};
 pub(crate) use template::{PodTemplate, ServiceTemplate, ServiceType, TemplateMeta};
 pub(crate) use token::secret_name;
 pub(crate) use workload::GatewayWorkload;

@@ -75,6 +75,8 @@ pub(crate) struct GatewayInfrastructure {
     pub(crate) addresses: Vec<String>,
     /// Why the Gateway cannot serve. `None` means that it has an address and a ready pod.
     pub(crate) problem: Option<InfrastructureProblem>,
+    /// Why its pods cannot be replaced or added. The existing ones may serve.
+    pub(crate) stuck_rollout: Option<String>,
 }
 
 /// Why a Gateway cannot serve.

@@ -23,6 +23,9 @@ use super::status_patch::{EntryOwner, StatusPatch};
 use super::{ClassVerdicts, GatewayInfrastructure, GatewayInfrastructures};
 use crate::cluster::WatchScope;
 
+/// A condition that a Gateway has only while it is false.
+const DEPLOYED: &str = "torii.io/Deployed";
+
 /// Statuses as JSON text, which is a fraction of their decoded size.
 #[derive(Default)]
 struct EncodedStatuses(BTreeMap<WatchedKey, Box<str>>);
@@ -317,6 +320,10 @@ fn add_infrastructure(status: &mut ObjectStatus, infrastructure: &GatewayInfrast
         value: value.clone(),
     });
     status.addresses = addresses.collect();
+    if let Some(message) = &infrastructure.stuck_rollout {
+        let condition = ApiCondition::new(DEPLOYED, false, "RolloutStuck", &**message);
+        status.conditions.push(condition);
+    }
     let Some(problem) = &infrastructure.problem else {
         return;
     };

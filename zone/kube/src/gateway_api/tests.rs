@@ -452,6 +452,7 @@ fn gateway_status_waits_for_its_infrastructure_and_includes_it() {
             reason: "AddressNotUsable",
             message: String::new(),
         }),
+        stuck_rollout: None,
     };
     reports.on_infrastructures([(("a".to_owned(), "edge".to_owned()), infrastructure)].into());
     let status = patch(&reports, &cache, &edge).unwrap();

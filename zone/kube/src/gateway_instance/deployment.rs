@@ -37,6 +37,9 @@ const PROPAGATION_SECS: i32 = 5;
 /// Two health checks at an interval of 10 s, as the load balancers of most clouds have by default.
 const DEFAULT_LOAD_BALANCER_DELAY_SECS: i32 = 20;
 
+/// Seconds without a new ready pod after which status calls a rollout stuck. It still continues.
+const PROGRESS_DEADLINE_SECS: i32 = 60;
+
 /// Inputs for building a workload's Deployment.
 pub(super) struct DeploymentInput<'a> {
     pub(super) workload: &'a GatewayWorkload,
@@ -85,6 +88,10 @@ impl DeploymentInput<'_> {
                 template: self.pod_template(),
                 // The old pod must stay until the load balancer uses the node of the new one.
                 min_ready_seconds: self.load_balancer_delay(),
+                progress_deadline_seconds: Some(
+                    PROGRESS_DEADLINE_SECS
+                        .saturating_add(self.load_balancer_delay().unwrap_or_default()),
+                ),
                 ..DeploymentSpec::default()
             },
             status: None,

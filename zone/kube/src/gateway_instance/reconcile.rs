@@ -18,7 +18,7 @@ use super::objects::WorkloadObjects;
 use super::observed::ObservedInstance;
 use super::pod_failures;
 use super::spec::GatewayInstance;
-use super::status::InstanceError;
+use super::status::{InstanceError, rollout_failure};
 use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret, secret_name};
 use super::workload::GatewayWorkload;
 use crate::cluster::{self, ApiError, patch_params};
@@ -88,8 +88,11 @@ pub(crate) async fn inspect_pods(
     now: Timestamp,
 ) -> Duration {
     match &observed.deployment {
-        Some(deployment) if pod_failures::is_unavailable(deployment) => {
-            if pod_failures::is_stuck(deployment, now) {
+        Some(deployment)
+            if pod_failures::is_unavailable(deployment)
+                || rollout_failure(deployment).is_some() =>
+        {
+            if pod_failures::is_stuck(deployment, now) || rollout_failure(deployment).is_some() {
                 observed.pod_failure = pod_failures::diagnose(&context.client, workload).await;
             }
             POD_POLL_INTERVAL

@@ -176,16 +176,21 @@ fn ready_condition(
     }
 }
 
+/// Returns the condition by which Kubernetes says that it cannot create or start the current pods.
+pub(crate) fn rollout_failure(deployment: &ObservedDeployment) -> Option<&DeploymentCondition> {
+    let with_status = |kind, status| {
+        condition(deployment, kind).filter(|found| found.status.as_deref() == Some(status))
+    };
+    with_status("ReplicaFailure", "True").or_else(|| with_status("Progressing", "False"))
+}
+
 /// Returns the most specific message about why the pods are unavailable.
 pub(crate) fn unavailable_message(observed: &ObservedInstance) -> String {
-    let find_condition = |kind| condition(observed.deployment.as_ref()?, kind);
-    let failure = find_condition("ReplicaFailure")
-        .filter(|failure| failure.status.as_deref() == Some("True"));
-    let stuck = find_condition("Progressing")
-        .filter(|progress| progress.status.as_deref() == Some("False"));
-    let message = failure
-        .or(stuck)
-        .or_else(|| find_condition("Available"))
+    let deployment = observed.deployment.as_ref();
+    let message = deployment
+        .and_then(|deployment| {
+            rollout_failure(deployment).or_else(|| condition(deployment, "Available"))
+        })
         .and_then(|condition| condition.message.clone());
     let message = observed.pod_failure.clone().or(message);
     message.unwrap_or_else(|| "pods are starting".to_owned())

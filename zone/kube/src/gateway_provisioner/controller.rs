@@ -35,7 +35,7 @@ use super::daemon_set::{ObservedDaemonSet, node_addresses};
 use super::desired::{DesiredGateway, object_name, owner_reference, selector};
 use super::parameters::GatewayParameters;
 use super::references::{CONFIG_MAP_LABEL, class_target, read_for_gateway, referenced_name};
-use super::status::addresses;
+use super::status::{addresses, stuck_rollout};
 use crate::cluster::{
     CachedObjectChange, NamespacedName, ObjectCache, namespaced_name, watch_config,
 };
@@ -413,6 +413,7 @@ impl Provisioner {
             generation: definition.metadata.generation.unwrap_or_default(),
             addresses,
             problem,
+            stuck_rollout: stuck_rollout(&name.1, &observed),
         };
         self.link.infrastructures.send_if_modified(|all| {
             all.insert(id.clone(), infrastructure.clone()) != Some(infrastructure)

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use super::desired::DesiredGateway;
 use crate::gateway_api::InfrastructureProblem;
 use crate::gateway_instance::{
-    InstanceError, ObservedInstance, ServiceType, service_addresses, unavailable_message,
+    InstanceError, ObservedInstance, ServiceType, rollout_failure, service_addresses,
+    unavailable_message,
 };
 
 /// Returns the addresses at which clients reach a Gateway. `nodes` are those of its DaemonSet, if it
@@ -19,6 +20,15 @@ pub(super) fn addresses(observed: &ObservedInstance, nodes: Option<&[String]>) -
         }
         _ => nodes.unwrap_or_default().to_vec(),
     }
+}
+
+/// Returns why the Deployment `name` cannot create or start its current pods, if so.
+pub(super) fn stuck_rollout(name: &str, observed: &ObservedInstance) -> Option<String> {
+    rollout_failure(observed.deployment.as_ref()?)?;
+    let cause = unavailable_message(observed);
+    Some(format!(
+        "Deployment {name} cannot start new pods, so changes of its parameters wait: {cause}"
+    ))
 }
 
 impl DesiredGateway<'_> {
