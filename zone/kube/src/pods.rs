@@ -11,6 +11,7 @@ mod dataplane;
 mod endpoint_slices;
 mod gc;
 mod inbound;
+pub(crate) mod lost_proxies;
 mod mesh_service;
 mod observed;
 mod other_pods;

@@ -22,7 +22,7 @@ use super::settings::GatewaySettings;
 use super::template::{ServiceType, TemplateMeta};
 use super::token::{self, TokenAnnotation};
 use super::workload::GatewayWorkload;
-use crate::cluster::FIELD_MANAGER;
+use crate::cluster::{FIELD_MANAGER, MANAGED_BY_LABEL};
 use crate::proxy::{
     IDENTITY_DIR, ProxyAnnotations, ProxyContainer, STOP_TIMEOUT_SECS, field_env_var, mount,
 };
@@ -129,6 +129,7 @@ impl DeploymentInput<'_> {
         labels.extend(template.metadata.labels.clone());
         // Added last, because the Service and the Deployment select pods by these labels.
         labels.extend(self.workload.selector.clone());
+        labels.insert(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned());
         let mut annotations = BTreeMap::from([
             ("kuma.io/gateway".to_owned(), "builtin".to_owned()),
             ("kuma.io/mesh".to_owned(), self.mesh.to_owned()),

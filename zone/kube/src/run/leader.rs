@@ -172,6 +172,11 @@ impl Replica {
         let namespace = flags.namespace.clone();
         let ca = zone.ca.clone();
         tasks.spawn(ca_publisher::publish(client.clone(), namespace, ca));
+        tasks.spawn(pods::lost_proxies::run(
+            client.clone(),
+            self.scope.clone(),
+            zone.client.fenced_by(leadership),
+        ));
         let copier = GatewayCopier {
             scope: self.scope.clone(),
             client: client.clone(),
