@@ -13,6 +13,8 @@ OBJECTS = pathlib.Path(__file__).with_name("objects.yaml").read_text()
 MESH = pathlib.Path(__file__).with_name("mesh.yaml").read_text()
 INSTANCE, GATEWAY, ROUTE, *APPLICATION = OBJECTS.split("---\n")
 SYSTEM_NAMESPACE = "torii-system"
+# For several replicas in a cluster of one node.
+SHARED_NODES = "controlPlane.allowSharedNodes=true"
 KUMA_API = "/apis/kuma.io/v1alpha1"
 INSTANCES_PATH = f"{KUMA_API}/namespaces/default/meshgatewayinstances"
 

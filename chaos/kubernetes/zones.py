@@ -10,6 +10,7 @@ from chaos.kubernetes.chart import (
     INSTANCE,
     MESH,
     ROUTE,
+    SHARED_NODES,
     SYSTEM_NAMESPACE,
     apply_when_available,
     gateway_address,
@@ -33,7 +34,7 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
     """
     global_pods = PODS if replicated else PODS[:1]
     global_cluster = clusters.start(network_type=DualStackNetwork)
-    run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}")
+    run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}", SHARED_NODES)
     east, west = clusters.start(network_type=DualStackNetwork), clusters.start()
     for pod in global_pods:
         status = documented("-c global -- torii status").replace(PODS[0], pod)
@@ -43,7 +44,7 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
     proxies = [f"{kind}.replicas={2 if replicated else 1}" for kind in ("ingress", "egress")]
     zone_pods = {east: global_pods, west: PODS[:1]}
     for zone, name in ((east, "east"), (west, "west")):
-        install_zone(global_cluster, zone, name, global_address, len(zone_pods[zone]), *proxies)
+        install_zone(global_cluster, zone, name, global_address, len(zone_pods[zone]), SHARED_NODES, *proxies)
     is_available = lambda zone, kind: zone.condition(
         f"/apis/apps/v1/namespaces/{SYSTEM_NAMESPACE}/deployments/torii-{kind}", "Available"
     )[0]

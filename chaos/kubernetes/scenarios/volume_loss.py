@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from chaos.kubernetes.chart import KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, lose_volumes, torii, wait_until_saved
+from chaos.kubernetes.chart import SHARED_NODES,  KUMA_API, SYSTEM_NAMESPACE, install, is_pod_ready, lose_volumes, torii, wait_until_saved
 
 NODES = [f"torii-control-plane-{number}" for number in range(3)]
 MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
@@ -12,7 +12,7 @@ MESH = "apiVersion: kuma.io/v1alpha1\nkind: Mesh\nmetadata: { name: %s }\n"
 
 @pytest.mark.group("volumes")
 def test_volume_loss(cluster):
-    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
+    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}", SHARED_NODES)
     all_ready = lambda: all(is_pod_ready(cluster, node) for node in NODES)
     cluster.wait_until("all three global nodes are ready", all_ready)
     # The rotation waits for each pod's `torii-kube` token, and fails unless all of them acknowledge the new CA.
@@ -55,7 +55,7 @@ def test_volume_loss(cluster):
     # Like a rollback to fewer replicas, this removes the nodes' Services from the release.
     cluster.helm("uninstall", "torii", "--namespace", SYSTEM_NAMESPACE)
     cluster.wait_until("the nodes are gone", lambda: not cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods")["items"])
-    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}")
+    install(cluster, "mode=global", f"controlPlane.replicas={len(NODES)}", SHARED_NODES)
     cluster.wait_until("the reinstalled nodes have a quorum", all_ready)
     assert identity() == before
 

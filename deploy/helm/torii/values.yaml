@@ -188,8 +188,11 @@ controlPlane:
   nodeSelector: {}
   # Tolerations for the control plane pods.
   tolerations: []
-  # Affinity for the control plane pods. If empty, multiple replicas prefer to run on different Kubernetes nodes.
+  # Affinity for the control plane pods. If empty, each replica needs its own node, and prefers its own availability
+  # zone.
   affinity: {}
+  # Lets several replicas run on one node, whose loss then stops all writes. Use it only for trials.
+  allowSharedNodes: false
   # Topology spread constraints for the control plane pods.
   topologySpreadConstraints: []
   # PriorityClass of the control plane pods.

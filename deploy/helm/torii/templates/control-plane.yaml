@@ -17,6 +17,13 @@
 {{- if lt $replicas 1 }}
 {{- fail (printf "controlPlane.replicas is %d, but must be at least 1" $replicas) }}
 {{- end }}
+{{- if and (gt $replicas 1) (not $controlPlane.affinity) (not $controlPlane.allowSharedNodes) }}
+{{- /* Without a cluster, as for `helm template`, the list is empty. */}}
+{{- $nodes := len ((lookup "v1" "Node" "" "").items | default list) }}
+{{- if and $nodes (lt $nodes $replicas) }}
+{{- fail (printf "controlPlane.replicas is %d, and each needs its own node, but the cluster has %d. Add nodes, or set controlPlane.allowSharedNodes=true for a trial" $replicas $nodes) }}
+{{- end }}
+{{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if and (lt $replicas (int .spec.replicas)) (not $controlPlane.nodesRemoved) }}
 {{- fail (printf "controlPlane.replicas: keeping only %d of %d nodes can lose quorum and block all writes. Remove the extra nodes first, starting with the highest ordinal (`torii %s members remove %s-%d`), then set controlPlane.nodesRemoved=true" $replicas (int .spec.replicas) $mode $name (sub (int .spec.replicas) 1)) }}
@@ -107,16 +114,19 @@ spec:
       {{- if $controlPlane.affinity }}
       affinity: {{- toYaml $controlPlane.affinity | nindent 8 }}
       {{- else if gt $replicas 1 }}
-      # Spread the replicas, so that a Kubernetes node failure takes down only one of them.
+      # Two members on one node would make its loss that of the quorum.
       affinity:
         podAntiAffinity:
+          {{- $members := dict "matchLabels" (dict "app" $name) }}
+          {{- $onNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+          {{- if not $controlPlane.allowSharedNodes }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $onNode }}]
+          {{- end }}
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    app: {{ $name }}
+            - { weight: 100, podAffinityTerm: {{ dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members | toJson }} }
+            {{- if $controlPlane.allowSharedNodes }}
+            - { weight: 100, podAffinityTerm: {{ toJson $onNode }} }
+            {{- end }}
       {{- end }}
       containers:
       {{- if ne $mode "zone" }}

@@ -53,6 +53,16 @@ spec:
       {{- with $.Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 50
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector: { matchLabels: {{ toJson $selector }} }
+                matchLabelKeys: [pod-template-hash]
+            {{- end }}
       containers:
         - name: {{ $kind }}
           image: {{ include "torii.dataPlaneImage" $ }}
