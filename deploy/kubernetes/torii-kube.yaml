@@ -56,10 +56,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [patch]
-  # For --ingress-service, if that Service has the type NodePort.
+  # For --ingress-service, if that Service has the type NodePort, and for the availability zones of --stateful-set.
   - apiGroups: [""]
     resources: [nodes]
-    verbs: [get]
+    verbs: [get, list]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]

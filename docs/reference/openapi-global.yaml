@@ -18485,6 +18485,36 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/placement-warning:
+    put:
+      tags:
+      - Maintenance
+      summary: >-
+        Records which node or availability zone of Kubernetes holds the quorum of the
+        control plane.
+      description: Status shows the text as a warning, until an empty string clears it.
+      operationId: putPlacementWarning
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: string
+        required: true
+      responses:
+        "204":
+          description: The warning is stored.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/plan:
     post:
       tags:

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CertificatesInUse, CredentialKind, ExpiringCredential};
-use torii_api::admin::{last_backup, mtls_expiry, problems};
+use torii_api::admin::{last_backup, mtls_expiry, placement, problems};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::resources::kuma_zones;
 use torii_api::rest_certificate::CertificateRole;
@@ -316,6 +316,7 @@ impl StatusSource for GlobalRouteState {
         problems
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));
         problems.extend(last_backup::recovery_problem(&view));
+        problems.extend(placement::problem(&view));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         let kuma: Vec<_> = zones

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use prost::Message as _;
 
-use torii_api::admin::{last_backup, problems};
+use torii_api::admin::{last_backup, placement, problems};
 use torii_api_types::status::{ProblemCode, wire_name};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
@@ -29,13 +29,16 @@ pub(crate) fn problem(
     }
 }
 
-/// Returns the problems of the zone's disk and of its backup.
+/// Returns the problems of the zone's disk, of its backup, and of where its nodes run.
 pub(crate) fn storage_problems(zone: &str, store: &Store) -> Vec<Problem> {
     let zone = ResourceKey::of::<Zone>("", zone);
     let disk = problems::disk_problem(*store.disk().borrow());
     let backup = last_backup::recovery_problem(&store.view());
     let mut all = Vec::new();
-    for found in disk.into_iter().chain(backup) {
+    for found in [disk, backup, placement::problem(&store.view())]
+        .into_iter()
+        .flatten()
+    {
         let severity = if found.is_error() {
             Severity::Error
         } else {

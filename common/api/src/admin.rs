@@ -9,4 +9,5 @@ pub(crate) mod index;
 pub mod last_backup;
 pub mod maintenance;
 pub mod mtls_expiry;
+pub mod placement;
 pub mod problems;

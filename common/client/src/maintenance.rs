@@ -104,6 +104,15 @@ impl RestClient {
         self.request(&request.json(&failure)?).await.map(drop)
     }
 
+    /// Reports which node or availability zone holds the quorum. An empty `warning` clears the report.
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn put_placement_warning(&self, warning: &str) -> Result<(), ClientError> {
+        let request = HttpRequest::new(Method::PUT, "/torii/placement-warning");
+        self.request(&request.json(&warning)?).await.map(drop)
+    }
+
     /// Discards the history before a revision.
     ///
     /// # Errors

@@ -234,6 +234,14 @@ impl ControlPlaneClient {
         self.fence(self.rest.put_recovery_failure(failure)).await
     }
 
+    /// Reports which node or availability zone holds the quorum. An empty `warning` clears the report.
+    pub(crate) async fn put_placement_warning(
+        &self,
+        warning: &str,
+    ) -> Result<(), ControlPlaneError> {
+        self.fence(self.rest.put_placement_warning(warning)).await
+    }
+
     /// Lists the members of the control plane.
     pub(crate) async fn members(&self) -> Result<Vec<MemberInfo>, ControlPlaneError> {
         Ok(self.rest.members().await?.members)

@@ -29,6 +29,7 @@ mod join_tokens;
 mod leader_election;
 mod mesh_ca;
 mod permissions;
+mod placement;
 mod pods;
 mod policy_ports;
 mod proxy;

@@ -168,7 +168,7 @@ RequestsUnverified,
         ControlPlaneWarning,
         /// A global node cannot be reached.
         NodeUnreachable,
-        /// A zone has several nodes, and writes stop if one more fails.
+        /// A control plane has several nodes, and writes stop if one more host or availability zone fails.
         NotFaultTolerant,
         /// The state of a global node differs from that of the others.
         NodeInconsistent,

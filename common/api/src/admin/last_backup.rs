@@ -13,7 +13,7 @@ pub const METRIC: &str = "torii_last_backup_timestamp_seconds";
 pub const METRIC_HELP: &str = "Time at which any node last sent a complete backup or saved a scheduled one, in seconds since the Unix epoch. 0 if there has been none.";
 
 const METADATA_KEY: &str = "last-backup";
-const RECOVERY_FAILURE_KEY: &str = "recovery-failure";
+pub(super) const RECOVERY_FAILURE_KEY: &str = "recovery-failure";
 
 /// Stores the time of a backup. A failure is only logged, because a backup must also work without a
 /// quorum or disk space.
@@ -49,22 +49,6 @@ pub async fn record_schedule(
         return Ok(());
     }
     store.propose(proposal).await.map(drop)
-}
-
-/// Stores why `torii-kube` cannot save the control plane's state. An empty `failure` clears it.
-/// Returns whether that is a change.
-pub(super) async fn record_recovery(store: &Store, failure: String) -> Result<bool, Error> {
-    let value = (!failure.is_empty()).then(|| Bytes::from(failure));
-    let view = store.linearizable().await?;
-    if view.metadata_value(RECOVERY_FAILURE_KEY) == value.as_ref() {
-        return Ok(false);
-    }
-    let proposal = Proposal {
-        metadata: [(RECOVERY_FAILURE_KEY.to_owned(), value)].into(),
-        ..Proposal::default()
-    };
-    store.propose(proposal).await?;
-    Ok(true)
 }
 
 fn time_entry(time: Timestamp) -> (String, Option<Bytes>) {

@@ -197,13 +197,35 @@ pub(crate) async fn compact(request: AuthenticatedRequest) -> Result<Response, P
 pub(crate) async fn put_recovery_failure(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
+    put_text(
+        request,
+        last_backup::RECOVERY_FAILURE_KEY,
+        ("Recovery", "failure"),
+    )
+    .await
+}
+
+/// Stores the JSON string in the body as the metadata `key`, or removes that if the string is empty. A change
+/// gets an audit record with this `kind` and `name`.
+pub(super) async fn put_text(
+    request: AuthenticatedRequest,
+    key: &str,
+    (kind, name): (&str, &str),
+) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
-    let failure: String = serde_json::from_slice(&request.body).map_err(|error| {
+    let text: String = serde_json::from_slice(&request.body).map_err(|error| {
         Problem::bad_request(format!("the body must be a JSON string: {error}"))
     })?;
-    if last_backup::record_recovery(&request.api.store, failure).await? {
+    let value = (!text.is_empty()).then(|| text.into());
+    let store = &request.api.store;
+    if store.linearizable().await?.metadata_value(key) != value.as_ref() {
+        let proposal = torii_store::Proposal {
+            metadata: [(key.to_owned(), value)].into(),
+            ..torii_store::Proposal::default()
+        };
+        store.propose(proposal).await?;
         // Unlike metadata, the record has a revision, which makes a zone send its status.
-        request.audit("Recovery", "failure", Outcome::Updated).await;
+        request.audit(kind, name, Outcome::Updated).await;
     }
     Ok(StatusCode::NO_CONTENT.into_response())
 }

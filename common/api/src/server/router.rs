@@ -16,7 +16,7 @@ use tower::Layer as _;
 use tower::util::MapRequestLayer;
 use utoipa_axum::routes;
 
-use crate::admin::{access, audit, index, maintenance};
+use crate::admin::{access, audit, index, maintenance, placement};
 use crate::api::Api;
 use crate::authn::authn_layer::require_authentication;
 use crate::inspect::hostnames;
@@ -113,6 +113,7 @@ fn system_routes() -> Routes {
         .route(Action::ManageStore, || {
             routes!(maintenance::put_recovery_failure)
         })
+        .route(Action::ManageStore, || routes!(placement::put_warning))
 }
 
 /// Counts the work of a request against the shares of its user, unless that is an admin.

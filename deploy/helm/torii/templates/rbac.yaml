@@ -67,6 +67,12 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
+{{- if gt (int .Values.controlPlane.replicas) 1 }}
+  # For the availability zones of the control plane's pods.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list]
+{{- end }}
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
@@ -131,6 +137,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get]
+  # For the warning about replicas that share a node or an availability zone.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
   # A node with an empty volume says so in an annotation, and reads those of the others.
   - apiGroups: [""]
     resources: [pods]

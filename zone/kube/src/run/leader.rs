@@ -26,7 +26,9 @@ use crate::leader_election::{LeaderElector, Term};
 use crate::pods::{self, PodContext, PodOrigin, PodTokenExchange};
 use crate::recovery::{StateSecret, restore_cluster_objects};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
-use crate::{ca_publisher, gateway_provisioner, ingress_address, join_tokens, telemetry, webhook};
+use crate::{
+    ca_publisher, gateway_provisioner, ingress_address, join_tokens, placement, telemetry, webhook,
+};
 
 /// Time without the Lease after which the controllers stop. Their pending work grows until then.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
@@ -149,6 +151,12 @@ impl Replica {
                 flags.namespace.clone(),
                 stateful_set.clone(),
                 clients.primary.mode(),
+            ));
+            tasks.spawn(placement::run(
+                client.clone(),
+                clients.primary.client.fenced_by(leadership),
+                flags.namespace.clone(),
+                stateful_set.clone(),
             ));
             for node in std::iter::once(&clients.primary).chain(&clients.zone) {
                 let secret = StateSecret::new(

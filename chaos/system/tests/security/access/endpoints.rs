@@ -502,6 +502,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Both,
+        Method::PUT,
+        "/torii/placement-warning",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Both,
         Method::GET,
         "/torii/hostnames",
         Action::ReadStatus,
