@@ -1,4 +1,4 @@
-"""Single-node Kubernetes clusters that run unmodified programs, connected by a router."""
+"""Kubernetes clusters that run unmodified programs, connected by a router."""
 
 import contextlib
 import hashlib
@@ -15,7 +15,7 @@ from chaos.harness.wait import wait_until
 from chaos.kubernetes import registry
 from chaos.kubernetes.api import ApiClient, ApiError
 from chaos.kubernetes.cloud import Cloud
-from chaos.kubernetes.network import Ipv4Network, start_router, url_host
+from chaos.kubernetes.network import Ipv4Network, WorkerNetwork, start_router, url_host
 from chaos.kubernetes.node import NODE_NAME, Node
 from chaos.kubernetes.pod import ExecError
 
@@ -37,7 +37,7 @@ def prepare():
     kubernetes, node = install(), install("--node")
     script_hash = hashlib.sha256((REPO_ROOT / "deploy/container/build.sh").read_bytes()).hexdigest()[:12]
     os.environ.update(
-        PATH=f"{kubernetes}:{node}:{os.environ['PATH']}",
+        PATH=f"{kubernetes}:{node}:{os.environ['PATH']}:/usr/sbin",
         BASE_LAYER=str(pathlib.Path(node).parent / f"base-{script_hash}.tar"),
         TORII_CLUSTER_IMAGES=str(bin_dir / "images"),
     )
@@ -66,8 +66,9 @@ class Clusters:
         start_router()
         registry.start(self.images, self.dir)
 
-    def start(self, api_server_flags=(), network_type=Ipv4Network, kubelet_settings=()):
-        cluster = Cluster(self, network_type(len(self.running)))
+    def start(self, api_server_flags=(), network_type=Ipv4Network, kubelet_settings=(), nodes=1):
+        """Several `nodes` each have their own availability zone, and the control plane of Kubernetes is on none of them."""
+        cluster = Cluster(self, network_type(len(self.running)), nodes)
         self.running.append(cluster)
         cluster.start(api_server_flags, kubelet_settings)
         return cluster
@@ -76,7 +77,7 @@ class Clusters:
         """Copies all logs to `target/cluster/<name>` and returns that directory."""
         log_dir = REPO_ROOT / "target/cluster" / name
         shutil.rmtree(log_dir, ignore_errors=True)
-        for pattern in ("*.log", "cluster*/*.log", "cluster*/log/pods/*/*/*.log"):
+        for pattern in ("*.log", "cluster*/*.log", "cluster*/node*/*.log", "cluster*/log/pods/*/*/*.log", "cluster*/node*/log/pods/*/*/*.log"):
             for log in self.dir.glob(pattern):
                 destination = log_dir / log.relative_to(self.dir)
                 destination.parent.mkdir(parents=True, exist_ok=True)
@@ -92,8 +93,9 @@ class Clusters:
 
 
 class Cluster:
-    def __init__(self, shared, network):
+    def __init__(self, shared, network, nodes):
         self.shared, self.network = shared, network
+        self.worker_count, self.workers = nodes if nodes > 1 else 0, {}
         self.dir = shared.dir / network.name
         self.dir.mkdir()
         # A high GOGC trades memory for CPU time, which is scarcer here. Requests must not use the host's HTTP proxy.
@@ -104,20 +106,29 @@ class Cluster:
     def start(self, api_server_flags, kubelet_settings):
         self.node = Node(self)
         self.start_control_plane(api_server_flags)
-        self.node.start(kubelet_settings)
-        Cloud(self.api, self.network, self.dir)
+        self.node.start_dns()
+        Cloud(self)
+        for number in range(1, self.worker_count + 1):
+            self.boot(number)
+        if not self.workers:
+            self.node.start(kubelet_settings)
         self.wait_until(
-            "the node is ready",
+            "the nodes are ready",
             lambda: (
-                self.condition(f"/api/v1/nodes/{NODE_NAME}", "Ready")[0] == "True"
+                all(self.condition(f"/api/v1/nodes/{name}", "Ready")[0] == "True" for name in self.workers or [NODE_NAME])
                 and self.api.get("/api/v1/namespaces/default/serviceaccounts/default")
             ),
         )
 
+    def boot(self, number):
+        """Starts one of several nodes, with the disk that it had before a crash."""
+        addresses = WorkerNetwork(self.network, number)
+        addresses.swallow_packets_while_down()
+        node = self.workers[f"node{number}"] = Node(self, f"node{number}", addresses)
+        node.start()
+
     def spawn(self, program, *flags):
-        with open(self.dir / f"{program}.log", "ab") as log:
-            command = self.node.command(program, *flags)
-            self.processes[program] = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
+        self.node.spawn(program, *flags)
 
     def start_control_plane(self, api_server_flags):
         generate_key = [
@@ -168,6 +179,8 @@ class Cluster:
             "--kubelet-preferred-address-types=InternalIP",
             # These place the pods of a namespace on the simulated node.
             "--enable-admission-plugins=PodNodeSelector,PodTolerationRestriction",
+            # No kube-proxy runs beside it, so it calls webhooks at their pods.
+            *["--enable-aggregator-routing"] * bool(self.worker_count),
             *api_server_flags,
         ]
         self.start_api_server()
@@ -175,7 +188,7 @@ class Cluster:
         common_flags = ["--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"]
         common_flags += ["--kube-api-qps=500", "--kube-api-burst=1000"]
         self.spawn("kube-scheduler", *common_flags)
-        # The long grace period keeps the nodes from being marked unhealthy. The simulated node sends no heartbeats, and
+        # With one node, the long grace period keeps the nodes from being marked unhealthy. The simulated node sends no heartbeats, and
         # after an API server outage the controller manager could see a stale one before the kubelet renews it.
         self.spawn(
             "kube-controller-manager",
@@ -184,7 +197,7 @@ class Cluster:
             "--root-ca-file=apiserver.crt",
             "--flex-volume-plugin-dir=/run/flex",
             "--horizontal-pod-autoscaler-sync-period=1s",
-            "--node-monitor-grace-period=1h",
+            *[] if self.worker_count else ["--node-monitor-grace-period=1h"],
         )
 
     def start_api_server(self):

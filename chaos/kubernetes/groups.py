@@ -70,6 +70,11 @@ def tenants_group(clusters):
 
 
 @group
+def nodes_group(clusters):
+    return install_with_gateway_api(clusters.start(nodes=3), has_defaults=True)
+
+
+@group
 def policies_group(clusters):
     return install_with_gateway_api(clusters.start())
 

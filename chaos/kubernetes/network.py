@@ -8,12 +8,14 @@ import pathlib
 import socket
 import subprocess
 
-# The tests reach every address. A cluster reaches only the load balancers of the other clusters.
+# The tests reach every address. A cluster reaches only the load balancers of the other clusters. Only the first can have several nodes.
 FORWARDING_RULES = """table inet router {
   chain forward {
     type filter hook forward priority 0; policy drop;
     ct state established,related accept
     ip daddr 10.200.0.0/13 accept
+    iifname "cluster0*" oifname "cluster0*" accept
+    oifname void accept
     ip6 daddr fd00:200::/28 accept
     reject
   }
@@ -49,11 +51,36 @@ class Ipv4Network:
         """Returns one network per IP family, the primary family first."""
         return [self]
 
+    def routed_cidrs(self):
+        """Returns what the router sends to the node."""
+        return [self.pod_cidr, self.service_cidr, self.load_balancer_cidr]
+
     def simulated_pod_ip(self, number):
         return self.address(60, number)
 
     def load_balancer_ip(self, number):
         return self.address(200, number)
+
+
+class WorkerNetwork(Ipv4Network):
+    """The addresses of one of several nodes. Those of the cluster's own network belong to its control plane."""
+
+    prefix_length = 24
+
+    def __init__(self, cluster, number):
+        super().__init__(cluster.index)
+        self.name = f"{cluster.name}-{number}"
+        self.router_ip, self.node_ip = self.address(70, 256 * number + 1), self.address(70, 256 * number + 2)
+        self.pod_cidr = f"{self.address(50, 256 * number)}/24"
+        self.service_cidr, self.load_balancer_cidr = cluster.service_cidr, cluster.load_balancer_cidr
+
+    def routed_cidrs(self):
+        return [self.pod_cidr]
+
+    def swallow_packets_while_down(self):
+        """Without its link, the packets for the node and its pods vanish, as in a cloud."""
+        for target in (f"{self.node_ip.rpartition('.')[0]}.0/24", self.pod_cidr):
+            subprocess.run(["ip", "route", "replace", target, "dev", "void", "metric", "1000"], check=True)
 
 
 class Ipv6Network(Ipv4Network):
@@ -77,7 +104,8 @@ SYSCTLS = {"ipv4/ip_forward": 1, "ipv6/conf/all/forwarding": 1, "ipv6/conf/defau
 
 
 def start_router():
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    for command in ("set lo up", "add void type veth peer name void-peer", "set void arp off up", "set void-peer up"):
+        subprocess.run(["ip", "link", *command.split()], check=True)
     for name, value in SYSCTLS.items():
         pathlib.Path("/proc/sys/net", name).write_text(str(value))
     subprocess.run(["nft", "-f", "-"], input=FORWARDING_RULES, text=True, check=True)
@@ -93,7 +121,7 @@ def connect(network, pid):
     node = ["link set lo up", "link set eth0 up"]
     for family in network.families():
         router.append(f"address add {family.router_ip}/{family.prefix_length} dev {network.name}")
-        for cidr in (family.pod_cidr, family.service_cidr, family.load_balancer_cidr):
+        for cidr in family.routed_cidrs():
             router.append(f"route add {cidr} via {family.node_ip}")
         node.append(f"address add {family.node_ip}/{family.prefix_length} dev eth0")
         node.append(f"route add default via {family.router_ip}")

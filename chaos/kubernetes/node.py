@@ -9,16 +9,18 @@ from chaos.kubernetes.pod import Pod
 
 NODE_NAME = "node"
 # The kubelet and containerd write to fixed paths in these directories, whatever their flags say.
-SETUP_SCRIPT = f"""
-hostname {NODE_NAME}
-mkdir lib log
+SETUP_SCRIPT = """
+hostname "$0"
+mkdir -p lib log
 mount --bind lib /var/lib
 mount --bind log /var/log
 mount --bind node-hosts /etc/hosts
 mount -t tmpfs tmpfs /run
 mount --make-rshared /
 echo ready
-exec sleep infinity
+# As PID 1, a shell that waits also reaps orphans.
+sleep infinity &
+wait
 """
 CONTAINERD_CONFIG = """
 version = 2
@@ -47,25 +49,48 @@ COREFILE = """
 
 
 class Node:
-    def __init__(self, cluster):
-        """Creates the node's namespaces. `start` starts its daemons."""
-        self.cluster, self.dir, self.network = cluster, cluster.dir, cluster.network
+    def __init__(self, cluster, name=NODE_NAME, addresses=None):
+        """Creates the node's namespaces. `start` starts its daemons.
+
+        A node with its own `addresses` is one of several. It also has its own processes, so that it can crash.
+        """
+        self.cluster, self.name, self.network = cluster, name, addresses or cluster.network
+        self.is_worker = addresses is not None
+        self.dir = cluster.dir / name if self.is_worker else cluster.dir
         self.write("node-hosts", f"127.0.0.1 localhost\n{self.network.router_ip} {' '.join(registry.PORTS)}\n")
-        command = ["unshare", "--net", "--mount", "--uts", "sh", "-ec", SETUP_SCRIPT]
+        processes = ["--pid", "--fork", "--kill-child", "--mount-proc"] if self.is_worker else []
+        command = ["unshare", "--net", "--mount", "--uts", *processes, "sh", "-ec", SETUP_SCRIPT, name]
         self.namespaces = subprocess.Popen(command, cwd=self.dir, stdout=subprocess.PIPE)
         assert self.namespaces.stdout.readline(), "failed to create the node's namespaces"
-        network.connect(self.network, self.namespaces.pid)
+        self.pid = self.namespaces.pid
+        if self.is_worker:
+            self.pid = int(subprocess.check_output(["pgrep", f"--parent={self.pid}"]))
+        network.connect(self.network, self.pid)
 
     def command(self, *args):
-        """Returns a command line that runs `args` on the node, in the cluster's directory."""
-        return ["nsenter", f"--target={self.namespaces.pid}", "--net", "--mount", "--uts", "--wd", *args]
+        """Returns a command line that runs `args` on the node, in its directory."""
+        return ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts", *["--pid"] * self.is_worker, "--wd", *args]
 
-    def start(self, kubelet_settings):
+    def spawn(self, program, *flags):
+        with open(self.dir / f"{program}.log", "ab") as log:
+            process = subprocess.Popen(self.command(program, *flags), env=self.cluster.env, stdout=log, stderr=log)
+        if not self.is_worker:
+            self.cluster.processes[program] = process
+
+    def start(self, kubelet_settings=()):
         self.start_containerd()
         self.start_kubelet(kubelet_settings)
         self.start_kube_proxy()
+
+    def start_dns(self):
         self.write("Corefile", COREFILE.format(address=self.network.node_ip, dir=self.dir))
-        self.cluster.spawn("coredns", "-conf=Corefile")
+        self.spawn("coredns", "-conf=Corefile")
+
+    def crash(self):
+        """Cuts the power. Its peers get no FIN, RST or ICMP error."""
+        subprocess.run(["ip", "link", "delete", self.network.name], check=True)
+        self.namespaces.kill()
+        self.namespaces.wait()
 
     def start_containerd(self):
         for name, port in registry.PORTS.items():
@@ -83,21 +108,21 @@ class Node:
         # deleted. The node is then unreachable for several seconds.
         self.cluster.run_command(self.command(*"ip link add cni0 address 02:00:00:00:00:01 type bridge".split()))
         self.write("containerd.toml", CONTAINERD_CONFIG.format(registry=registry.PUBLIC, dir=self.dir))
-        self.cluster.spawn("containerd", "--config=containerd.toml")
+        self.spawn("containerd", "--config=containerd.toml")
         self.cluster.wait_until("containerd is ready", lambda: self.ctr("version", check=False).returncode == 0)
 
     def start_kubelet(self, settings):
         root = pathlib.Path("/sys/fs/cgroup")
         for hierarchy in [root] if (root / "cgroup.controllers").exists() else root.iterdir():
-            (hierarchy / self.network.name).mkdir()
-        self.write("resolv.conf", f"nameserver {self.network.node_ip}\n")
+            (hierarchy / self.network.name).mkdir(exist_ok=True)
+        self.write("resolv.conf", f"nameserver {self.cluster.network.node_ip}\n")
         config = {
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
             "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
             "authorization": {"mode": "AlwaysAllow"},
             "address": self.network.node_ip,
-            "clusterDNS": [self.network.node_ip],
+            "clusterDNS": [self.cluster.network.node_ip],
             "clusterDomain": "cluster.local",
             "resolvConf": str(self.dir / "resolv.conf"),
             "volumePluginDir": "/run/flex",
@@ -117,13 +142,14 @@ class Node:
         }
         self.write("kubelet.json", json.dumps(config | dict(settings)))
         addresses = ",".join(family.node_ip for family in self.network.families())
-        self.cluster.spawn("kubelet", "--config=kubelet.json", "--kubeconfig=kubeconfig", f"--node-ip={addresses}")
+        labels = [f"--node-labels=topology.kubernetes.io/zone=zone-{self.name}"] * self.is_worker
+        self.spawn("kubelet", "--config=kubelet.json", f"--kubeconfig={self.cluster.dir}/kubeconfig", f"--node-ip={addresses}", *labels)
 
     def start_kube_proxy(self):
-        self.cluster.spawn(
+        self.spawn(
             "kube-proxy",
-            "--kubeconfig=kubeconfig",
-            f"--cluster-cidr={','.join(family.pod_cidr for family in self.network.families())}",
+            f"--kubeconfig={self.cluster.dir}/kubeconfig",
+            f"--cluster-cidr={','.join(family.pod_cidr for family in self.cluster.network.families())}",
             "--oom-score-adj=0",
             # The conntrack settings apply to the whole host.
             "--conntrack-max-per-core=0",
