@@ -114,6 +114,18 @@ def test_each_failure_is_listed_with_its_cause(site, start_server):
     assert failure["policies"] == [{"kind": "AuthenticationPolicy", "name": "keys.shop"}]
 
 
+def test_connection_for_unknown_server_name_is_listed(site):
+    site.serve(gateway=site.gateway({"https": ("HTTPS", 443, HOST)}))
+
+    def find():
+        with pytest.raises(OSError):
+            site.get("/", tls=True, server_name="misspelled.example.com")
+        requests = json.loads(site.deployment.run("failures", "--refused", "-o", "json").stdout)["requests"]
+        return [request["host"] for request in requests if request["code"] == "UNKNOWN_SERVER_NAME"]
+
+    assert set(wait_until(find)) == {"misspelled.example.com"}
+
+
 def test_status_names_rule_that_hangs_beside_one_that_works(site, start_server):
     working, hanging = start_server(), start_server()
     site.serve(route(healthy=[host(working.server_port)], pages=[host(hanging.server_port)]))

@@ -115,6 +115,10 @@ pub(super) const fn describe(cause: FailureCause) -> (&'static str, &'static str
             "a backend could read the path or method as that of a protected route",
             "Send it in its plain form",
         ),
+        Cause::UnknownServerName => (
+            "no listener of the port has the server name of the TLS connection",
+            "Check the client's address, and the hostnames of the listeners and TLSRoutes",
+        ),
         Cause::ClientTimeout => (
             "the client sends its request too slowly",
             "Check the client, and the timeouts of the ClientTrafficPolicy",

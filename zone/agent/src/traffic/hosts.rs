@@ -14,6 +14,9 @@ const RESERVED_SERIES: usize = 32;
 /// Maximum number of series in a report.
 const MAX_SERIES: usize = 10_000;
 
+/// The [`HostEntry::route`] of a connection without a filter chain.
+const NO_CHAIN: &str = "no chain";
+
 /// One request, probe or TLS connection.
 #[derive(Debug)]
 pub(super) struct HostEntry<'a> {
@@ -62,10 +65,15 @@ impl<'a> HostEntry<'a> {
             port: fields.next()?.parse().ok()?,
             event: HostEvent::Handshake,
             host: fields.next()?,
-            route: if has_no_chain { "no chain" } else { "chain" },
+            route: if has_no_chain { NO_CHAIN } else { "chain" },
             outcome,
             duration_us: None,
         })
+    }
+
+    /// Returns the port and the server name of a connection that names a host and matches no listener.
+    pub(super) fn unmatched(&self) -> Option<(u32, &'a str)> {
+        (self.route == NO_CHAIN && self.host != "-").then_some((self.port, self.host))
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
-use torii_status_proto::traffic::v1::{FailedRequest, ProxySeries, ProxyTrafficReport};
+use torii_status_proto::traffic::v1::{
+    FailedRequest, FailureCause, Outcome, ProxySeries, ProxyTrafficReport, RequestSample,
+};
 
 use super::entry::{TrafficEntry, split_sample, split_series};
 use super::hosts::{HostCounts, HostEntry};
@@ -63,10 +65,34 @@ impl PendingTraffic {
 
     pub(super) fn count_connection(&self, entry: &HostEntry<'_>) {
         let mut batch = self.lock();
-        batch
-            .get_or_insert_with(Self::start_batch)
-            .hosts
-            .count(entry);
+        let batch = batch.get_or_insert_with(Self::start_batch);
+        batch.hosts.count(entry);
+        // Such a connection gets no other line.
+        let Some((port, host)) = entry.unmatched() else {
+            return;
+        };
+        let series = &mut batch
+            .series
+            .entry(format!("{port}\t-\t-"))
+            .or_default()
+            .counted;
+        count_request(
+            series.counts.get_or_insert_default(),
+            Outcome::NoRoute,
+            None,
+        );
+        if batch.failed < MAX_FAILED && series.failed.len() < MAX_FAILED_OF_SERIES {
+            batch.failed += 1;
+            series.failed.push(FailedRequest {
+                cause: FailureCause::UnknownServerName.into(),
+                request: Some(RequestSample {
+                    method: "TLS".to_owned(),
+                    host: host.to_owned(),
+                    path: String::new(),
+                }),
+                ..FailedRequest::default()
+            });
+        }
     }
 
     pub(super) fn count(&self, entry: &TrafficEntry<'_>) {
