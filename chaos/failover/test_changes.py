@@ -8,6 +8,7 @@ import pytest
 from chaos.failover.shop import PODS, Load, get, responder
 from chaos.harness.wait import wait_until
 from chaos.local.deployment import suspended
+from chaos.local.resources import GATEWAY_API, LISTENERS, kubernetes
 
 STRATEGY = {"type": "RolloutStrategy", "name": "one-zone"}
 
@@ -88,6 +89,20 @@ def test_canary_that_closes_its_failover_port_fails_the_rollout(shop, load):
         rollout = roll_out(shop, "eu-2", [policy], bake="90s")
     assert rollout["phase"] == "Failed" and "canaries in zone eu-2" in rollout["message"], rollout
     load.wait_for("eu-2")
+
+
+def test_canary_that_closes_its_failover_port_to_tcp_route_fails_the_rollout(shop):
+    rules = [{"backendRefs": [{"name": "app", "port": 80}]}]
+    route = kubernetes(GATEWAY_API, "TCPRoute", "stream", spec={"parentRefs": [{"name": "edge", "sectionName": "tcp"}], "rules": rules})
+    gateway = shop.site.gateway({**LISTENERS, "tcp": ("TCP", 9000, None)})
+    shop.site.serve(*shop.routes(), route, shop.policy({"eu-1": ["eu-2"]}), gateway=gateway)
+    shop.wait_for_failover("eu-1", "eu-2")
+    shop.remove_endpoint("app", "eu-1")
+    with Load(lambda: responder(get("eu-1", port=9000))) as load, Load(lambda: responder(get("eu-2"))):
+        load.wait_for("eu-2", count=200)
+        rollout = roll_out(shop, "eu-2", [shop.policy({"eu-1": ["us-1"]})], bake="90s")
+    assert rollout["phase"] == "Failed" and "canaries in zone eu-2" in rollout["message"], rollout
+    shop.scale_up("app", "eu-1")
 
 
 def test_wait_warns_only_about_zone_that_stays_unknown(shop):

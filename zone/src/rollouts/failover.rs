@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use torii_api_types::rollout::{FailoverErrors, Signal};
 use torii_api_types::status::original_key;
 use torii_api_types::traffic::add_counts;
-use torii_gateway_api::{BackendTarget, ResolvedGateway, ResolvedRoute};
+use torii_gateway_api::{BackendTarget, ListenerProtocol, ResolvedGateway, ResolvedRoute};
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
 use torii_rollout::RunningRollout;
@@ -31,6 +31,8 @@ pub(super) struct FailoverWatch {
     gateways: OrdMap<NamespacedName, Arc<ResolvedGateway>>,
     /// By route. All keys are [`original_key`]s.
     targets: BTreeMap<ResourceKey, BTreeSet<Target>>,
+    /// Connections are counted only by port, so the first TCP or TLS route of a port stands for all.
+    ports: BTreeMap<u32, ResourceKey>,
     histories: BTreeMap<ResourceKey, FailoverHistory>,
     seconds: u64,
     /// The longest errors for each target.
@@ -58,20 +60,23 @@ impl FailoverWatch {
         }
         self.gateways.clone_from(gateways);
         self.targets.clear();
+        self.ports.clear();
         for gateway in gateways
             .values()
             .filter(|gateway| gateway.failover.is_some())
         {
-            for (resource, route) in gateway
-                .listeners
-                .iter()
-                .flat_map(|listener| &listener.routes)
-            {
-                let targets = self
-                    .targets
-                    .entry(original_key(&resource.key()))
-                    .or_default();
-                add_targets(targets, gateway, route);
+            for listener in gateway.listeners.iter() {
+                let is_http = matches!(
+                    listener.protocol,
+                    ListenerProtocol::Http | ListenerProtocol::Https
+                );
+                for (resource, route) in &listener.routes {
+                    let mut key = original_key(&resource.key());
+                    if !is_http {
+                        key = self.ports.entry(listener.port).or_insert(key).clone();
+                    }
+                    add_targets(self.targets.entry(key).or_default(), gateway, route);
+                }
             }
         }
         self.histories
@@ -124,8 +129,12 @@ impl FailoverWatch {
             if canaries.contains(proxy) {
                 continue;
             }
-            for ((_, series), counts) in report {
-                if let Some(route) = series.route()
+            for ((port, series), counts) in report {
+                let route = match series.route() {
+                    Some(route) if route.kind.as_str().is_empty() => self.ports.get(port),
+                    route => route,
+                };
+                if let Some(route) = route
                     && self.targets.contains_key(route)
                 {
                     self.histories.entry(route.clone()).or_default();
