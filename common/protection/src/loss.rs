@@ -29,6 +29,8 @@ pub(crate) struct LostMatch {
 pub(crate) struct Comparison {
     pub(crate) losses: BTreeSet<Loss>,
     pub(crate) lost: Vec<LostMatch>,
+    /// The old matches, by address, whose loss by a change of this policy is in `losses`.
+    released: BTreeSet<(*const RouteMatch, ResourceKey)>,
 }
 
 pub(crate) fn matches_of<'a>(
@@ -117,7 +119,10 @@ impl Search<'_> {
                 self.find_moved(old, policy, found);
             }
         }
-        for new in self.overlapping(self.after, requests, true)? {
+        let mut overlapping = self.overlapping(self.after, requests, true)?;
+        // Its own successor gives the fullest description of a loss.
+        overlapping.sort_by_key(|new| new.requests != *requests);
+        for new in overlapping {
             self.compare(old, new, found)?;
         }
         Ok(())
@@ -254,6 +259,12 @@ impl Search<'_> {
             {
                 continue;
             }
+            // One report for each match is enough, whichever others overlap with it.
+            let release = (std::ptr::from_ref(old), policy.key().clone());
+            let is_release = !policy.is_filter() && (is_same || !self.still_names(old, policy));
+            if is_release && found.released.contains(&release) {
+                continue;
+            }
             if self.is_other_service(old, new)? || self.was_kept_from(old, new)? {
                 return Ok(());
             }
@@ -263,7 +274,8 @@ impl Search<'_> {
             };
             let cause = if policy.is_filter() {
                 LossCause::Takeover
-            } else if is_same || !self.still_names(old, policy) {
+            } else if is_release {
+                found.released.insert(release);
                 LossCause::PolicyChange
             } else if self.lost_listener(old, policy).is_some()
                 || self.has_dropped_filter(old, policy)

@@ -259,14 +259,22 @@ fn policy_is_replaced_on_listener_that_merges_many_hostnames() {
     assert_eq!(causes(&zone.write("-policy old")), [PolicyChange]);
 }
 
-#[test]
-fn policy_is_renamed_on_many_matches_that_overlap() {
+/// Returns a zone whose Gateway has the policy `old`, and routes that each ask for another header.
+fn with_header_routes(count: usize) -> Zone {
     let mut zone = Zone::new("HTTPRoute");
     zone.write("policy old edge");
-    for number in 0..150 {
+    for number in 0..count {
         let matches = json!([{"headers": [{"name": format!("x-{number}"), "value": "1"}]}]);
         let rule = json!({"matches": matches, "backendRefs": [{"name": "app", "port": 80}]});
         zone.write(&route(&format!("app-{number}"), &["a.com"], rule));
     }
+    zone
+}
+
+#[test]
+fn policy_is_replaced_or_deleted_on_many_matches_that_overlap() {
+    let mut zone = with_header_routes(150);
     assert_eq!(causes(&zone.write("-policy old; policy new edge")), []);
+    let losses = causes(&zone.write("-policy new"));
+    assert!(!losses.is_empty() && losses.iter().all(|cause| *cause == PolicyChange));
 }
