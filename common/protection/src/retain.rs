@@ -47,8 +47,9 @@ pub struct Decision {
     pub missing_targets: Vec<(ResourceKey, String)>,
     /// The routes whose path prefix has a `*` and is newly protected, each with that prefix.
     pub literal_wildcards: BTreeSet<(ResourceKey, String)>,
-    /// Whether the routes were too many or too complex to compare. `losses` may then lack some.
-    pub is_incomplete: bool,
+    /// The routes, gateways and policies whose matches were too many or too complex to compare. `losses` may
+    /// lack theirs.
+    pub uncompared: BTreeSet<ResourceKey>,
     /// What to store in the same revision, which closes the unconfirmed losses by fallthrough. `None` is a delete.
     pub retained: Vec<(ResourceKey, Option<RetainedMatches>)>,
 }
@@ -71,24 +72,39 @@ pub fn decide(write: &ResolvedWrite<'_>, context: WriteContext<'_>) -> Decision 
         .iter()
         .flat_map(|key| matches_of(after, key))
         .collect();
-    let search = Search::new(before, after, old.len() + new.len());
+    let search = Search::new(before, after);
     let mut found = Comparison::default();
     let mut decision = Decision::default();
     for entry in &old {
-        decision.is_incomplete |= search.follow_old(entry, &mut found).is_err();
+        search.start_match();
+        if search.follow_old(entry, &mut found).is_err() {
+            decision.uncompared.insert(entry.rule.route.clone());
+        }
     }
     for entry in &new {
-        decision.is_incomplete |= search.follow_new(entry, &mut found).is_err();
+        search.start_match();
+        if search.follow_new(entry, &mut found).is_err() {
+            decision.uncompared.insert(entry.rule.route.clone());
+        }
     }
+    search.start_match();
     if !affected.parents.is_empty() {
-        decision.is_incomplete |= search
+        if search
             .follow_replaced_ports(&affected.parents, &new, &mut found.losses)
-            .is_err();
+            .is_err()
+        {
+            decision.uncompared.extend(affected.parents.iter().cloned());
+        }
         search.follow_moved_listeners(&affected.parents, &mut found.losses);
     }
-    decision.is_incomplete |= search
+    if search
         .follow_deleted_gateways(&new, &mut found.losses)
-        .is_err();
+        .is_err()
+    {
+        decision
+            .uncompared
+            .extend(new.iter().map(|entry| entry.rule.route.clone()));
+    }
     decision.losses = found.losses;
     decision.literal_wildcards = &literal_wildcards(after, &new) - &literal_wildcards(before, &old);
 
@@ -259,6 +275,7 @@ impl<'a> Search<'a> {
         decision: &mut Decision,
     ) {
         for entry in stored.iter().filter(|entry| entry.closed_on.is_some()) {
+            self.start_match();
             if let Ok(Served::Weaker(sample, taker)) = self.served(entry, policy) {
                 decision
                     .losses
@@ -334,9 +351,13 @@ impl<'a> Search<'a> {
         for entry in &candidates {
             if entry.requests.kind != MatchKind::Listener {
                 let is_held = entry.closed_on.is_some() || lacks_target;
-                decision.is_incomplete |= self
+                self.start_match();
+                if self
                     .find_reopened(entry, is_held, policy, &mut decision.losses)
-                    .is_err();
+                    .is_err()
+                {
+                    decision.uncompared.insert(policy.key().clone());
+                }
             }
         }
         let mut candidates: Vec<_> = candidates
@@ -367,6 +388,7 @@ impl<'a> Search<'a> {
             if !seen.insert(serde_json::to_string(&entry.requests).unwrap_or_default()) {
                 continue;
             }
+            self.start_match();
             match self.served(&entry, policy) {
                 Ok(Served::WithPolicy) => continue,
                 Ok(Served::NotAll) => {
@@ -397,7 +419,7 @@ impl<'a> Search<'a> {
                     }
                 }
                 Err(TooComplex) => {
-                    decision.is_incomplete = true;
+                    decision.uncompared.insert(policy.key().clone());
                     // Closing all that was not compared would let one costly route stop its whole gateway.
                     if lacks_target && !is_confirmed {
                         let listener = self.after.listener_for(

@@ -14,9 +14,10 @@ use crate::overlap::{common_segments, find_path, implies_conditions, may_overlap
 use crate::policy::Restriction;
 use crate::route::{RouteMatch, compare_specificity};
 
-/// The comparisons that a write may cost, and those that each affected match adds.
+/// The comparisons that a write may cost, and those that each affected match adds. Each can use the latter
+/// even if others have used up the rest.
 const BASE_STEPS: usize = 1_000_000;
-const STEPS_PER_MATCH: usize = 200;
+const STEPS_PER_MATCH: usize = 1_000;
 
 /// The search has used up its steps.
 #[derive(Debug)]
@@ -30,16 +31,17 @@ pub(crate) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(crate) fn new(
-        before: &'a ProtectionIndex,
-        after: &'a ProtectionIndex,
-        matches: usize,
-    ) -> Self {
+    pub(crate) fn new(before: &'a ProtectionIndex, after: &'a ProtectionIndex) -> Self {
         Self {
             before,
             after,
-            steps_left: Cell::new(BASE_STEPS + matches * STEPS_PER_MATCH),
+            steps_left: Cell::new(BASE_STEPS),
         }
+    }
+
+    /// Adds the steps of one match. Call it before comparing that match.
+    pub(crate) fn start_match(&self) {
+        self.steps_left.set(self.steps_left.get() + STEPS_PER_MATCH);
     }
 
     pub(crate) fn spend(&self, steps: usize) -> Result<(), TooComplex> {

@@ -157,9 +157,8 @@ pub(crate) fn review(
         );
         side_effects.insert(SideEffect::new(text, &route.name));
     }
-    if decision.is_incomplete {
-        let text = "has more overlapping matches than can be compared at once: write it in parts";
-        side_effects.insert(SideEffect::new(text.to_owned(), "uncompared-matches"));
+    if !decision.uncompared.is_empty() {
+        side_effects.insert(uncompared(&decision.uncompared, can_read));
     }
     if is_forwarded {
         side_effects.clear();
@@ -170,6 +169,21 @@ pub(crate) fn review(
     removals.deliberate.extend(deliberate);
     removals.side_effects.extend(side_effects);
     Ok(removals)
+}
+
+/// Names the first few of the resources whose matches were not compared.
+fn uncompared(all: &BTreeSet<ResourceKey>, can_read: impl Fn(&ResourceKey) -> bool) -> SideEffect {
+    const MAX_NAMED: usize = 10;
+    let readable = all.iter().filter(|key| can_read(key));
+    let mut names: Vec<_> = readable.take(MAX_NAMED).map(ToString::to_string).collect();
+    if names.len() < all.len() {
+        names.push(format!("{} more resources", all.len() - names.len()));
+    }
+    let text = format!(
+        "may take restrictions from {}, which overlap with more matches than can be compared at once: write it in parts",
+        names.join(", ")
+    );
+    SideEffect::new(text, "uncompared-matches")
 }
 
 /// Checks what namespaces take of the Gateways of others. Returns 409 with the port, or with the cost, the

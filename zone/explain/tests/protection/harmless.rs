@@ -278,3 +278,38 @@ fn policy_is_replaced_or_deleted_on_many_matches_that_overlap() {
     let losses = causes(&zone.write("-policy new"));
     assert!(!losses.is_empty() && losses.iter().all(|cause| *cause == PolicyChange));
 }
+
+#[test]
+fn costly_routes_do_not_hide_the_loss_of_another() {
+    let mut zone = Zone::new("HTTPRoute");
+    // Each of their 2,400 matches overlaps with all others.
+    let costly_routes = |header: &str| {
+        let mut batch = Vec::new();
+        for number in 0..40 {
+            let matches: Vec<_> = (0..60)
+                .map(|value| json!({"headers": [{"name": format!("{header}-{number}"), "value": value.to_string()}]}))
+                .collect();
+            let rule = json!({"matches": matches, "backendRefs": [{"name": "app", "port": 80}]});
+            batch.push(route(&format!("app-{number}"), &["a.com"], rule));
+        }
+        batch
+    };
+    zone.write(&costly_routes("x").join("; "));
+    let policies: Vec<_> = (0..40)
+        .map(|number| format!("policy p{number} app-{number}"))
+        .collect();
+    zone.write(&policies.join("; "));
+    zone.write("route zsite z.com /; route zadmin z.com /admin; policy staff zadmin");
+
+    let mut batch = costly_routes("y");
+    batch.push("-route zadmin".to_owned());
+    let decision = zone.write(&batch.join("; "));
+    assert!(!decision.uncompared.is_empty());
+    assert!(
+        decision
+            .losses
+            .iter()
+            .any(|loss| loss.policy.name == "staff.ns")
+    );
+    zone.expect("z.com/admin 500");
+}

@@ -25,7 +25,7 @@ pub(crate) fn with_admin(api: &'static str) -> Zone {
 }
 
 pub(crate) fn causes(decision: &Decision) -> Vec<LossCause> {
-    assert!(!decision.is_incomplete);
+    assert_eq!(decision.uncompared, [].into());
     decision.losses.iter().map(|loss| loss.cause).collect()
 }
 
