@@ -85,6 +85,32 @@ impl<'a> Search<'a> {
         self.taken_except(requests, None, other, kept)
     }
 
+    /// Returns whether `other` is exempt from `policy`, and already came before a match for `requests` that is
+    /// still there. It then takes nothing from that match.
+    pub(crate) fn stays_ahead(
+        &self,
+        other: &RouteMatch,
+        requests: &Requests,
+        policy: &Restriction,
+    ) -> Result<bool, TooComplex> {
+        let mut versions = matches_of(self.before, &other.rule.route);
+        let Some(earlier) = versions.find(|earlier| earlier.requests == other.requests) else {
+            return Ok(false);
+        };
+        if !policy.exempts(&other.rule) {
+            return Ok(false);
+        }
+        let mut protected = self.overlapping(self.before, requests, false)?;
+        protected.retain(|old| old.requests == *requests && old.rule.route != other.rule.route);
+        let remains = |old: &RouteMatch| {
+            matches_of(self.after, &old.rule.route).any(|new| new.requests == *requests)
+        };
+        Ok(!protected.is_empty()
+            && protected
+                .iter()
+                .all(|old| earlier.precedes(old) && remains(old)))
+    }
+
     /// Returns the paths of `requests` that a zone keeps from `other` after the change, for matches with `policy`.
     pub(crate) fn kept_paths(
         &self,

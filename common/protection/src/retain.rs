@@ -468,6 +468,7 @@ impl<'a> Search<'a> {
             if other.rule.answers_itself
                 || is_decided(other.rule.is_global)
                 || other.is_more_specific_than(requests)
+                || entry.closed_on.is_none() && self.stays_ahead(other, requests, policy)?
             {
                 continue;
             }

@@ -313,3 +313,12 @@ fn costly_routes_do_not_hide_the_loss_of_another() {
     );
     zone.expect("z.com/admin 500");
 }
+
+#[test]
+fn exemption_does_not_depend_on_precedence_of_its_route() {
+    for name in ["app-0", "app-1", "app-2"] {
+        let mut zone = with_header_routes(3);
+        let losses = causes(&zone.write(&format!("policy old edge {name}")));
+        assert!(losses.iter().all(|cause| *cause == PolicyChange), "{name}");
+    }
+}
