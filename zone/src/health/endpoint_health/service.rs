@@ -266,7 +266,7 @@ impl DegradedService {
         } else if unhealthy_reason.fails_requests() {
             "check the application's log and the route's timeout; `torii failures` lists the causes"
         } else if is_failover(resource) {
-            "this is the failover port of another zone: check that firewalls and load balancers pass the port, and that the Service works there"
+            "this is the failover port of another zone, where the backend may be down too; if it works there, check that firewalls and load balancers pass the port"
         } else if is_kubernetes_service(resource) {
             "check that the application listens on that address and port, that no firewall or network policy blocks the gateway, and that any BackendTLSPolicy matches its certificate, because a failed handshake also counts"
         } else if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {
