@@ -268,8 +268,11 @@ fn translate_service(
         if has_failover && !is_external && failover::of(input.view).is_some() {
             failover::add_default_check(used, cluster);
         }
-        let parts = (cluster, endpoints.as_mut());
-        failover::add_zones(input, (used, service), spec.name, parts, &mut report);
+        // Hosts that all lead back to the gateway are a mistake with its own error, and no outage of this zone.
+        if is_external || service.hosts.is_empty() {
+            let parts = (cluster, endpoints.as_mut());
+            failover::add_zones(input, (used, service), spec.name, parts, &mut report);
+        }
     }
     let no_endpoints = endpoints
         .as_ref()
