@@ -237,10 +237,16 @@ def test_wait_does_not_pass_for_edited_route_that_still_fails(site, start_server
 
 
 def test_log_that_cannot_be_opened_fails_only_its_policy(site, start_server):
-    routes = route(app=[host(start_server().server_port)])
+    server = start_server()
+    routes = route(app=[host(server.server_port)])
     broken = policy("ClientTrafficPolicy", "log", site.on_gateway(), accessLog={"path": "/missing/access.log"})
     result = site.try_serve(routes, broken)
     assert result.returncode != 0 and "/missing/access.log" in result.stdout + result.stderr, result
+    # The listener without the log still counts requests.
+    server.fault = "503"
+    wait_until(lambda: {site.status("/app") for _ in range(5)} and request_problems(site))
+    server.fault = None
+    wait_until(lambda: site.status("/app") == 200 and not request_problems(site))
     site.deployment.torii("delete", "httproute", "app.shop", "--wait=60s")
     assert site.status("/app") == 404
     site.serve(routes)

@@ -266,6 +266,9 @@ pub struct AgentTelemetry {
 }
 
 impl AgentTelemetry {
+    /// The file name of [`Self::traffic_pipe`].
+    pub const TRAFFIC_PIPE_NAME: &str = "traffic.pipe";
+
     /// The settings of `kuma-dp` by default, which are assumed when there is no agent to ask.
     pub const ASSUMED: Self = Self {
         admin: Some(AdminAddress::Port(9901)),

@@ -73,7 +73,7 @@ impl TrafficCounter {
     /// # Errors
     /// Fails if the platform or directory does not support named pipes.
     pub(crate) fn start(dir: &Path) -> io::Result<Self> {
-        let path = dir.join("traffic.pipe");
+        let path = dir.join(torii_ir::AgentTelemetry::TRAFFIC_PIPE_NAME);
         create_fifo(&path)?;
         let receiver = pipe::OpenOptions::new().open_receiver(&path)?;
         let mut counter = Self {

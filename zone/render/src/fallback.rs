@@ -4,6 +4,7 @@ use bytes::Bytes;
 use prost::{Message, Name};
 
 use torii_proto::descriptor;
+use torii_proto::envoy::config::accesslog::v3::AccessLog;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::listener::v3::Listener;
@@ -18,6 +19,7 @@ use torii_proto::envoy::google::protobuf::Any;
 
 use crate::gateway::route::catch_all_route;
 use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion};
+use crate::traffic_log::is_traffic_log;
 use crate::wire;
 
 /// Returns a copy of a listener or ECDS resource without access logs and tracing, or of a cluster
@@ -26,11 +28,22 @@ use crate::wire;
 /// Envoy rejects the whole resource if it cannot open a log file, and a newly started Envoy has no
 /// earlier version to keep using.
 pub fn without_logs(type_url: TypeUrl, resource: &XdsResource) -> Option<XdsResource> {
+    // Status depends on the log from which the agent counts requests, so it goes only if there is no other.
+    remove_logs(type_url, resource, is_traffic_log)
+        .or_else(|| remove_logs(type_url, resource, |_| false))
+}
+
+type KeepLog = fn(&AccessLog) -> bool;
+
+fn remove_logs(type_url: TypeUrl, resource: &XdsResource, keep: KeepLog) -> Option<XdsResource> {
     let message = match type_url {
-        TypeUrl::Listener => strip_listener(&resource.body)?,
+        TypeUrl::Listener => strip_listener(&resource.body, keep)?,
         TypeUrl::ExtensionConfig => {
             let mut message = TypedExtensionConfig::decode(resource.body.clone()).ok()?;
-            let stripped = message.typed_config.as_mut().is_some_and(strip_filter);
+            let stripped = message
+                .typed_config
+                .as_mut()
+                .is_some_and(|config| strip_filter(config, keep));
             stripped.then(|| message.encode_to_vec())?
         }
         TypeUrl::Cluster => {
@@ -112,31 +125,37 @@ pub fn close_all_hosts(table: &XdsResource) -> Option<XdsResource> {
     Some(XdsResource::from_body(&table.name, body.into()))
 }
 
-fn strip_listener(body: &Bytes) -> Option<Vec<u8>> {
+fn strip_listener(body: &Bytes, keep: KeepLog) -> Option<Vec<u8>> {
     let mut message = Listener::decode(body.clone()).ok()?;
-    let mut stripped = !std::mem::take(&mut message.access_log).is_empty();
+    let mut stripped = strip_logs(&mut message.access_log, keep);
     let chains = message
         .filter_chains
         .iter_mut()
         .chain(&mut message.default_filter_chain);
     for network_filter in chains.flat_map(|chain| &mut chain.filters) {
         if let Some(ConfigType::TypedConfig(config)) = &mut network_filter.config_type {
-            stripped |= strip_filter(config);
+            stripped |= strip_filter(config, keep);
         }
     }
     stripped.then(|| message.encode_to_vec())
 }
 
 /// Removes access logs and tracing from a network filter. Returns whether there were any.
-fn strip_filter(config: &mut Any) -> bool {
+fn strip_filter(config: &mut Any, keep: KeepLog) -> bool {
     let stripped_hcm = strip_typed(config, |manager: &mut HttpConnectionManager| {
         let traced = manager.tracing.take().is_some();
-        !std::mem::take(&mut manager.access_log).is_empty() || traced
+        strip_logs(&mut manager.access_log, keep) || traced
     });
     stripped_hcm
         || strip_typed(config, |proxy: &mut TcpProxy| {
-            !std::mem::take(&mut proxy.access_log).is_empty()
+            strip_logs(&mut proxy.access_log, keep)
         })
+}
+
+fn strip_logs(logs: &mut Vec<AccessLog>, keep: KeepLog) -> bool {
+    let count = logs.len();
+    logs.retain(keep);
+    logs.len() < count
 }
 
 /// Applies `strip` to `config` if it holds a message of type `M`. Returns whether anything was

@@ -4,7 +4,13 @@
 //! listener because of it. `zone/agent/src/traffic/entry.rs` parses the lines. Agents are upgraded
 //! after their zone, so each announces the [`TrafficFormat`] that it can parse.
 
+use std::path::Path;
+
+use prost::Message as _;
+
 use torii_ir::{self as ir, AccessLog, LogSink, LogValue, TrafficFormat};
+use torii_proto::envoy::config::accesslog::v3::{self as accesslog, access_log::ConfigType};
+use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 
 use crate::policy::access_log;
 use crate::resource::{TypeUrl, XdsSnapshot};
@@ -99,4 +105,13 @@ pub fn add_handshakes(listeners: &[ir::Listener], pipe: &str, snapshot: &mut Xds
         let logged = access_log::with_connection_log(rendered, &log);
         snapshot.upsert(TypeUrl::Listener, logged);
     }
+}
+
+/// Returns whether a rendered log writes to the agent's pipe.
+pub(crate) fn is_traffic_log(log: &accesslog::AccessLog) -> bool {
+    let Some(ConfigType::TypedConfig(config)) = &log.config_type else {
+        return false;
+    };
+    FileAccessLog::decode(&config.value[..])
+        .is_ok_and(|file| Path::new(&file.path).ends_with(ir::AgentTelemetry::TRAFFIC_PIPE_NAME))
 }
