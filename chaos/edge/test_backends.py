@@ -223,6 +223,21 @@ def test_download_outlasts_new_setting_of_its_listener(site, start_server, setti
     assert download.read() == 2 * PAGE
 
 
+def test_download_outlasts_log_that_cannot_be_opened(site, start_server):
+    server = start_server()
+    routes = route(files=[host(server.server_port)])
+    site.serve(routes)
+    downloads = [Connection(site.east).start("/files/parts")]
+    broken = policy("ClientTrafficPolicy", "edge", site.on_gateway(), accessLog={"path": "/missing/access.log"})
+    assert site.try_serve(routes, broken).returncode != 0
+    downloads.append(Connection(site.east).start("/files/parts"))
+    site.serve(routes, policy("ClientTrafficPolicy", "edge", site.on_gateway(), accessLog={"path": str(DIR / "corrected-access.log")}))
+    # The drain time ends with no event.
+    time.sleep(2 * DRAIN_SECONDS + 1)
+    server.next_part.release(4)
+    assert [download.read() for download in downloads] == [3 * PAGE, 3 * PAGE]
+
+
 def test_wait_does_not_pass_for_edited_route_that_still_fails(site, start_server):
     server = start_server()
     routes = route(app=[host(server.server_port)])

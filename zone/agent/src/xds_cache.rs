@@ -155,6 +155,8 @@ impl XdsCache {
         if !self.has_changed.is_cancelled() && self.lock().differs_from_saved(response) {
             tracing::debug!(
                 r#type = response.type_url,
+                resources = ?response.resources.iter().map(|resource| &resource.name).collect::<Vec<_>>(),
+                removed = ?response.removed_resources,
                 "the configuration differs from the saved one"
             );
             self.has_changed.cancel();

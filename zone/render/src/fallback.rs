@@ -56,7 +56,8 @@ fn remove_logs(type_url: TypeUrl, resource: &XdsResource, keep: KeepLog) -> Opti
         }
         _ => return None,
     };
-    let body = Bytes::from(descriptor::canonical(type_url.as_str(), &message).ok()?);
+    // The parts that stay keep their encoding, so the agent sees that only logs differ.
+    let body = Bytes::from(message);
     Some(XdsResource {
         version: XdsResourceVersion::from_body(&body),
         body,

@@ -110,6 +110,8 @@ struct TypeState {
     carried: BTreeSet<String>,
     /// What only an earlier Envoy had.
     saved: BTreeMap<String, SavedResource>,
+    /// The version that took the place of each resource in `saved`.
+    first_versions: BTreeMap<String, String>,
     subscribed: BTreeSet<String>,
     /// The resources whose latest response Envoy rejected.
     errors: BTreeMap<String, Rejection>,
@@ -295,7 +297,11 @@ impl AcceptedConfig {
             if is_listener {
                 self.rejected.remove(&name);
             }
-            state.saved.remove(&name);
+            if state.saved.remove(&name).is_some() {
+                state
+                    .first_versions
+                    .insert(name.clone(), resource.version.clone());
+            }
             state.errors.remove(&name);
             let saved = SavedResource {
                 resource,

@@ -1,7 +1,7 @@
 //! Compares a response of the zone with what this Envoy or an earlier one has.
 
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryResponse, Resource};
-use torii_render::{TypeUrl, slot};
+use torii_render::{TypeUrl, slot, trial};
 
 use super::{AcceptedConfig, CLUSTER, LISTENER};
 use crate::xds_cache::protection::has_same_effect;
@@ -20,14 +20,22 @@ impl AcceptedConfig {
             return response.resources.iter().any(is_held);
         }
         let Some(state) = self.types.get(&response.type_url) else {
-            return !response.resources.is_empty();
+            return !response
+                .resources
+                .iter()
+                .all(|resource| trial::is_trial(&resource.name));
         };
         let is_listener = response.type_url == LISTENER;
         let is_cluster = response.type_url == CLUSTER;
         // Versions differ where a resource names a socket of the agent.
         let is_same = |resource: &Resource| {
             // A slot does nothing by itself, and the earlier Envoy keeps one filled that is no longer needed.
-            if slot::is_slot(&resource.name) {
+            // No client can reach a trial.
+            if slot::is_slot(&resource.name) || trial::is_trial(&resource.name) {
+                return true;
+            }
+            // Envoy asks again for what a rejected listener had asked for. That version has been compared.
+            if state.first_versions.get(&resource.name) == Some(&resource.version) {
                 return true;
             }
             let held = state.held.get(&resource.name);
@@ -40,7 +48,9 @@ impl AcceptedConfig {
                 None => is_cluster && held.is_none(),
             }
         };
-        !is_cluster && !response.removed_resources.is_empty()
+        // The zone also lists what Envoy asks for in vain, such as the filters of a trial.
+        let was_there = |name| state.saved.contains_key(name) || state.held.contains_key(name);
+        !is_cluster && response.removed_resources.iter().any(was_there)
             || !response.resources.iter().all(is_same)
     }
 
