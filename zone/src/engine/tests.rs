@@ -284,7 +284,7 @@ async fn connected_sidecar_is_expected_after_restart_until_deleted() {
 
     let (mut restarted, _handle) = engine(&zone, &SnapshotCache::default());
     restarted.rebuild(&zone.store.view()).await;
-    let orders = BTreeSet::from([id("orders")]);
+    let orders = std::collections::BTreeSet::from([id("orders")]);
     assert_eq!(restarted.status.borrow().sidecars, orders);
 
     let stored = zone.store.view().get(&id("orders").key()).cloned().unwrap();
