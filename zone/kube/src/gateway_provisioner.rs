@@ -10,6 +10,7 @@ mod cleanup;
 mod controller;
 mod daemon_set;
 mod desired;
+mod owner;
 mod parameters;
 mod references;
 mod status;

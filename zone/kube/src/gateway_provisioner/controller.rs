@@ -13,19 +13,19 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::api::DynamicObject;
 use kube::core::{PartialObjectMeta, Selector};
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher::Event;
-use kube::{Api, Resource, ResourceExt as _};
+use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
-use torii_resource::gateway_api::{self, GROUP};
+use torii_resource::gateway_api;
 use torii_runtime::{Backoff, clock};
 
 use super::access_log::MeshAccessLog;
@@ -33,6 +33,7 @@ use super::classes::publish_verdicts;
 use super::cleanup::{delete_if_class_changed, delete_owned};
 use super::daemon_set::{ObservedDaemonSet, node_addresses};
 use super::desired::{DesiredGateway, object_name, owner_reference, selector};
+use super::owner::{gateway_kind, gateway_ref, owning_gateway};
 use super::parameters::GatewayParameters;
 use super::references::{CONFIG_MAP_LABEL, class_target, read_for_gateway, referenced_name};
 use super::status::{addresses, stuck_rollout};
@@ -182,23 +183,6 @@ where
     let gateways = changes.filter_map(|object| ready(owning_gateway(&object)));
     owners.push(gateways.boxed());
     store
-}
-
-fn gateway_kind() -> ApiResource {
-    ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", "Gateway"))
-}
-
-fn gateway_ref((namespace, name): &NamespacedName) -> ObjectRef<DynamicObject> {
-    ObjectRef::new_with(name, gateway_kind()).within(namespace)
-}
-
-fn owning_gateway(object: &impl Resource) -> Option<ObjectRef<DynamicObject>> {
-    let kind = gateway_kind();
-    let mut owners = object.owner_references().iter();
-    let owner = owners.find(|reference| {
-        reference.kind == kind.kind && reference.api_version == kind.api_version
-    })?;
-    Some(gateway_ref(&(object.namespace()?, owner.name.clone())))
 }
 
 /// Returns a store with the names of the Gateways, which `Controller` needs, and a stream that fills
