@@ -173,6 +173,8 @@ CAUSES = {
     "black-hole": SILENT | {"RESET"},
     "idle": {"RESET"},
     "recycle": {"RESET"},
+    # A gRPC server that is shutting down answers CANCELLED to the calls that it has not started.
+    "restart-hosts-grpc": STOPPED | {"BACKEND_RESPONSE"},
     "restart": STOPPED,
     "kill": STOPPED,
     "old-stops": STOPPED,

@@ -175,10 +175,13 @@ pub(super) fn split_sample(sample: &str) -> Option<RequestSample> {
 /// Classifies a backend's response with HTTP status 200. The server errors are those of
 /// OpenTelemetry's conventions for gRPC servers, except `UNKNOWN`: Envoy also logs that if a plain HTTP
 /// backend answers a gRPC request, which any client can send.
+///
+/// `CANCELLED` is one too, because the client was still there to receive it. A server that is shutting
+/// down answers so.
 fn grpc_outcome(status: &str) -> Outcome {
     match status.parse::<u32>() {
         Ok(0) | Err(_) => Outcome::Success,
-        Ok(4 | 12..=15) => Outcome::ServerError,
+        Ok(1 | 4 | 12..=15) => Outcome::ServerError,
         Ok(_) => Outcome::ClientError,
     }
 }
@@ -282,6 +285,7 @@ mod tests {
             ),
             ("200 9 via_upstream 80 grpc r 0", Outcome::Success),
             ("200 9 via_upstream 80 web r 2", Outcome::ClientError),
+            ("200 9 via_upstream 80 grpc r 1", Outcome::ServerError),
             ("200 9 via_upstream 80 grpc r 5", Outcome::ClientError),
             (
                 "200 9 via_upstream 80 g r 13 POST a /b",
