@@ -1,5 +1,7 @@
 """Pools of Hosts, TLS and health checks, and what status and `torii failures` say when a backend fails."""
 
+import collections
+import concurrent.futures
 import datetime
 import json
 import signal
@@ -191,6 +193,32 @@ def test_addresses_outlast_change_reload_and_restart_while_dns_fails(site, start
 
     name_server.addresses = ["127.0.0.1"]
     wait_until(lambda: not request_problems(site, "BackendUnresolved"))
+
+
+def test_reloads_reset_no_new_connection(site):
+    site.serve()
+    stopped = threading.Event()
+
+    def connect_repeatedly():
+        results = collections.Counter()
+        while not stopped.is_set() and results.total() < 20_000:
+            try:
+                with socket.create_connection((site.east, 80), 30) as client:
+                    client.sendall(b"GET / HTTP/1.1\r\nHost: unknown.test\r\nConnection: close\r\n\r\n")
+                    results[client.recv(12)] += 1
+            except OSError as error:
+                results[repr(error)] += 1
+        return results
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        clients = [pool.submit(connect_repeatedly) for _ in range(8)]
+        try:
+            for _ in range(20):
+                site.deployment.torii("dp", "reload", "--pid", str(site.deployment.processes[proxy_name(site.east)].child.pid))
+        finally:
+            stopped.set()
+    results = sum((client.result() for client in clients), collections.Counter())
+    assert set(results) == {b"HTTP/1.1 404"}, results
 
 
 @pytest.mark.parametrize("setting", ["accessLog", "timeouts", "tracing"])

@@ -44,8 +44,7 @@ class Host:
         run("unshare", f"--net={namespace}", "ip", "link", "set", "lo", "up")
         run("ip", "link", "add", name, "up", "master", "hosts", "type", "veth", "peer", "name", "eth0", "netns", namespace)
         script = f"ip link set eth0 up; ip address add {self.address}/24 dev eth0; ip route add default via {ROUTER}"
-        # docs/guides/operations/proxies.md asks for this setting, so that a reload resets no connection.
-        run(*self.enter, "sh", "-ec", f"{script}; echo 1 >/proc/sys/net/ipv4/tcp_migrate_req")
+        run(*self.enter, "sh", "-ec", script)
         self.disk.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE},mode=700", "disk", self.disk)
         self.set_clock(0)

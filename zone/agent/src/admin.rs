@@ -1,10 +1,12 @@
 //! Client for the Envoy admin API on a Unix socket.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::{HeaderMap, Method};
+use serde::Deserialize;
 use torii_ir::SecretName;
 
 use super::drain::DownstreamLoad;
@@ -59,6 +61,21 @@ impl EnvoyAdmin {
         self.request(Method::POST, "/drain_listeners")
             .await
             .map(drop)
+    }
+
+    /// Returns the IP addresses and ports of all listeners.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn listener_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        let page: ListenersPage = serde_json::from_str(&self.get("/listeners?format=json").await?)?;
+        let mut addresses = Vec::new();
+        for listener in page.listener_statuses {
+            addresses.extend(listener.local_address.socket());
+            let others = listener.additional_local_addresses.iter();
+            addresses.extend(others.filter_map(Address::socket));
+        }
+        Ok(addresses)
     }
 
     /// Makes Envoy open its log files again, after they were renamed.
@@ -183,5 +200,39 @@ impl EnvoyAdmin {
             status if status.is_success() => Ok(text),
             status => Err(io::Error::other(format!("{status}: {text}"))),
         }
+    }
+}
+
+/// The relevant part of the `/listeners` JSON response.
+#[derive(Debug, Deserialize)]
+struct ListenersPage {
+    #[serde(default)]
+    listener_statuses: Vec<ListenerStatus>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ListenerStatus {
+    local_address: Address,
+    #[serde(default)]
+    additional_local_addresses: Vec<Address>,
+}
+
+/// An address in a JSON response.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Address {
+    socket_address: Option<IpAndPort>,
+}
+
+#[derive(Debug, Deserialize)]
+struct IpAndPort {
+    address: IpAddr,
+    port_value: u16,
+}
+
+impl Address {
+    /// Returns `None` for a Unix socket or an internal listener.
+    pub(crate) fn socket(&self) -> Option<SocketAddr> {
+        let socket = self.socket_address.as_ref()?;
+        Some(SocketAddr::new(socket.address, socket.port_value))
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -16,6 +16,7 @@ use torii_ir::name::{PROBE_PREFIX, service_of_cluster};
 use torii_status_proto::traffic::v1::{EndpointLoad, LoadReport};
 
 use super::EnvoyAdmin;
+use super::admin::Address;
 
 /// Admin query for the clusters with failures. Envoy scans all statistics for it, which takes about
 /// 20 µs per cluster.
@@ -276,7 +277,7 @@ struct ClusterStatus {
 
 #[derive(Debug, Deserialize)]
 struct HostStatus {
-    address: HostAddress,
+    address: Address,
     /// The name that Envoy has resolved to `address`, if any.
     #[serde(default)]
     hostname: String,
@@ -284,18 +285,6 @@ struct HostStatus {
     stats: Vec<HostCounter>,
     #[serde(default)]
     health_status: HostHealth,
-}
-
-#[derive(Debug, Deserialize)]
-struct HostAddress {
-    /// `None` for a Unix socket.
-    socket_address: Option<HostSocket>,
-}
-
-#[derive(Debug, Deserialize)]
-struct HostSocket {
-    address: IpAddr,
-    port_value: u16,
 }
 
 #[derive(Debug, Deserialize)]
@@ -338,13 +327,6 @@ impl HostStatus {
         counter
             .and_then(|stat| stat.value.parse().ok())
             .unwrap_or(0)
-    }
-}
-
-impl HostAddress {
-    fn socket(&self) -> Option<SocketAddr> {
-        let socket = self.socket_address.as_ref()?;
-        Some(SocketAddr::new(socket.address, socket.port_value))
     }
 }
 

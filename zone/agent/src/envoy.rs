@@ -34,6 +34,14 @@ pub(crate) struct EnvoyOptions {
 }
 
 impl EnvoyOptions {
+    /// Returns the number of worker threads. Older Envoy versions would ignore CPU limits without
+    /// `--cpuset-threads`, and newer ones warn about that flag.
+    pub(crate) fn threads(&self) -> u32 {
+        let available = available_parallelism().map_or(1, NonZero::get);
+        let available = u32::try_from(available).unwrap_or(u32::MAX);
+        self.concurrency.unwrap_or(available).max(1)
+    }
+
     /// Returns Envoy's arguments (control-plane-api §15.4 point 5).
     pub(crate) fn arguments(&self, bootstrap: &Path) -> Vec<OsString> {
         let mut arguments: Vec<OsString> = vec!["--config-path".into(), bootstrap.into()];
@@ -52,11 +60,7 @@ impl EnvoyOptions {
         if !levels.is_empty() {
             add(["--component-log-level", &levels.join(",")]);
         }
-        // Older Envoy versions ignore CPU limits without `--cpuset-threads`, and newer ones warn
-        // about that flag.
-        let available = || available_parallelism().map_or(1, NonZero::get).to_string();
-        let count = self.concurrency.map(|count| count.to_string());
-        add(["--concurrency", &count.unwrap_or_else(available)]);
+        add(["--concurrency", &self.threads().to_string()]);
         // The default of 10 s would delay the traffic counters.
         add(["--file-flush-interval-msec", "250"]);
         arguments.push("--disable-hot-restart".into());

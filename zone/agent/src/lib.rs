@@ -28,6 +28,7 @@ mod local_services;
 mod memory_limit;
 mod policy_services;
 mod port_check;
+mod port_steering;
 mod readiness;
 mod reload;
 mod report;

@@ -19,6 +19,7 @@ use torii_runtime::process::Launcher;
 
 use crate::bootstrap::ResourceLimits;
 use crate::memory_limit::max_heap_size;
+use crate::port_steering::PortSteering;
 use crate::report::Reporter;
 use crate::worker::{Command, Control, Event, next_command};
 use crate::xds_cache::Source;
@@ -110,7 +111,7 @@ impl AgentFlags {
     }
 
     /// Waits until the proxy is ready. A successor must also have what its predecessor had, and then
-    /// shares the readiness port.
+    /// shares the readiness port and takes the new connections.
     async fn wait_until_ready(
         &self,
         prepared: &PreparedProxy,
@@ -122,6 +123,7 @@ impl AgentFlags {
             wait_for_successor(&prepared.readiness, cache, &prepared.shutdown.admin).await?;
             let opened = self.open_readiness_port(None, true, &prepared.readiness);
             port.set(opened.map_err(|error| error.to_string())?);
+            prepared.shutdown.ports.take_over().await;
             cache.resume_saving();
         } else {
             prepared.readiness.wait().await;
@@ -371,6 +373,10 @@ impl AgentFlags {
                 xds_proxy,
                 local_services,
                 admin: EnvoyAdmin::new(&admin),
+                ports: PortSteering {
+                    admin: EnvoyAdmin::new(&admin),
+                    threads: self.envoy_options().threads(),
+                },
                 drain_time: self.drain_time.0,
                 min_drain_time: self.min_drain_time.0,
                 stop_timeout: self.stop_timeout.0,

@@ -13,6 +13,7 @@ use torii_runtime::process::Child;
 
 use super::admin::EnvoyAdmin;
 use super::drain::{Drain, DrainStep};
+use super::port_steering::PortSteering;
 use super::worker::{self, next_command};
 use super::{DataplaneError, LocalServices, XdsProxy};
 
@@ -30,6 +31,8 @@ pub(crate) struct ShutdownPlan {
     pub(crate) local_services: Option<LocalServices>,
     /// The Envoy admin API.
     pub(crate) admin: EnvoyAdmin,
+    /// Envoy's ports, which a successor shares.
+    pub(crate) ports: PortSteering,
     /// Maximum time to drain in-flight requests.
     pub(crate) drain_time: Duration,
     /// Minimum time to keep accepting connections.
@@ -96,9 +99,14 @@ impl ShutdownPlan {
             match next_command(commands).await {
                 worker::Command::Pause => {
                     self.xds_proxy.set_paused(true);
+                    self.ports.keep().await;
                     self.save().await;
                 }
-                worker::Command::Resume => self.xds_proxy.set_paused(false),
+                worker::Command::Resume => {
+                    self.xds_proxy.set_paused(false);
+                    // The successor may have failed just after it took the ports over.
+                    self.ports.keep().await;
+                }
                 worker::Command::ReopenLogs => match self.admin.reopen_logs().await {
                     Ok(()) => tracing::info!("reopened Envoy's logs"),
                     Err(error) => tracing::warn!(%error, "failed to reopen Envoy's logs"),
@@ -226,6 +234,10 @@ mod tests {
             )
             .unwrap(),
             local_services: None,
+            ports: PortSteering {
+                admin: admin.clone(),
+                threads: 1,
+            },
             admin,
             drain_time: Duration::from_secs(10),
             min_drain_time: Duration::ZERO,

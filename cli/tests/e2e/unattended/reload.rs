@@ -1,7 +1,7 @@
 //! Reloads, signals and readiness notification of `torii dp run`.
 
 use std::fs;
-use std::io::ErrorKind;
+
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
@@ -18,9 +18,6 @@ use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, wait_for_change_header};
 
 /// Sends requests on new connections until `is_done`, and returns how many succeeded.
-///
-/// A connection that the kernel has queued for the old Envoy is reset when that closes its port,
-/// unless `net.ipv4.tcp_migrate_req` is set. A refusal or an error response fails the test.
 async fn send_requests(address: SocketAddr, path: &str, is_done: &AtomicBool) -> usize {
     let mut count = 0;
     while !is_done.load(Ordering::Relaxed) {
@@ -30,13 +27,9 @@ async fn send_requests(address: SocketAddr, path: &str, is_done: &AtomicBool) ->
                 .get("foo.example.com", path)
                 .await
         };
-        match request.await {
-            Ok(response) => {
-                assert_eq!(response.status, 200, "{address}: {}", response.body);
-                count += 1;
-            }
-            Err(error) => assert_ne!(error.kind(), ErrorKind::ConnectionRefused, "{address}"),
-        }
+        let response = request.await.unwrap();
+        assert_eq!(response.status, 200, "{address}: {}", response.body);
+        count += 1;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     count

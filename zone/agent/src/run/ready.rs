@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// is ready even if it rejected all resources.
 ///
 /// # Errors
-/// Returns the rejection of a resource that stays missing. Envoy shares the traffic until then.
+/// Returns the rejection of a resource that stays missing.
 pub(super) async fn wait_for_successor(
     readiness: &ReadinessCheck,
     cache: &XdsCache,

@@ -265,13 +265,6 @@ async fn site_fails_no_request() {
         return;
     };
     let lifetime = setting("LIFETIME", 60);
-    // As the guide for reloads recommends.
-    hosts
-        .run(
-            "east-gateway",
-            "echo 1 > /proc/sys/net/ipv4/tcp_migrate_req",
-        )
-        .await;
     hosts
         .run_text(&scaled_guide(lifetime), |heading| {
             heading != SINGLE_NODE_HEADING
