@@ -148,6 +148,34 @@ def test_status_names_rule_that_hangs_beside_one_that_works(site, start_server):
     assert problem["field"] == "spec.rules[1]" and "does not answer" in problem["reason"], problem
 
 
+def test_backend_that_drops_requests_gets_few_repeats_until_it_recovers(site, start_server):
+    server = start_server()
+    site.serve(route(app=[host(server.server_port)]))
+    server.fault = "close"
+
+    def deliveries_per_request(count):
+        server.requests.clear()
+        with concurrent.futures.ThreadPoolExecutor(20) as pool:
+            assert set(pool.map(site.status, ["/app"] * count)) == {503}
+        return len(server.requests) / count
+
+    assert deliveries_per_request(20) > 3
+    wait_until(lambda: deliveries_per_request(40) <= 1.2, 30)
+    assert deliveries_per_request(200) <= 1.2
+    server.fault = None
+
+    def has_whole_budget():
+        server.requests.clear()
+        server.fault = "close"
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            list(pool.map(site.status, ["/app"] * 2))
+        server.fault = None
+        return len(server.requests) == 12
+
+    # Each trial drops requests, and frequent ones would be an overload.
+    wait_until(lambda: {site.status("/app") for _ in range(300)} == {200} and has_whole_budget())
+
+
 class NameServer(threading.Thread):
     """Answers every query for IPv4 with `addresses`, or with SERVFAIL while there are none."""
 

@@ -74,6 +74,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if not self.rfile.readline() or not length:
                 break
         status, headers, body = self.server.respond(self, size)
+        if self.server.fault == "close":
+            self.close_connection = True
+            return
         self.send_response(status)
         parts = body if isinstance(body, list) else [body]
         for name, value in {"content-type": "application/json", "content-length": sum(map(len, parts)), **headers}.items():
@@ -94,7 +97,7 @@ class Server(http.server.ThreadingHTTPServer):
     """The application. It returns the request as JSON, unless the last part of the path asks for something else."""
 
     request_queue_size = 256
-    # Set it to "hang" or "503" to fail all requests.
+    # Set it to "hang", "close" or "503" to fail all requests.
     fault = None
 
     def __init__(self, port, certificate=None):

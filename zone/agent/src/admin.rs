@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::{HeaderMap, Method};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use torii_ir::SecretName;
 
@@ -76,6 +77,22 @@ impl EnvoyAdmin {
             addresses.extend(others.filter_map(Address::socket));
         }
         Ok(addresses)
+    }
+
+    /// Overrides values of Envoy's runtime. An empty value removes an override.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn set_runtime(&self, values: &[(String, &str)]) -> io::Result<()> {
+        let mut query = Vec::new();
+        for (key, value) in values {
+            query.push(format!(
+                "{}={value}",
+                utf8_percent_encode(key, NON_ALPHANUMERIC)
+            ));
+        }
+        let path = format!("/runtime_modify?{}", query.join("&"));
+        self.request(Method::POST, &path).await.map(drop)
     }
 
     /// Makes Envoy open its log files again, after they were renamed.

@@ -51,6 +51,10 @@ pub(crate) fn patch_bootstrap(
         let admin = sockets.admin.display().to_string();
         metadata.insert("torii.adminSocket".to_owned(), admin.into());
     }
+    if let Some(Value::Array(layers)) = get_path(&mut document, "/layeredRuntime/layers") {
+        // The agent lowers retry budgets there.
+        layers.push(json!({ "name": "agent", "adminLayer": {} }));
+    }
     for section in document.values_mut() {
         remove_credentials(section);
     }

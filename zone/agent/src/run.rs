@@ -228,7 +228,7 @@ impl AgentFlags {
         }
         let mut traffic = self
             .traffic_counters
-            .then(|| start_traffic_counter(sockets.dir()))
+            .then(|| start_traffic_counter(&sockets))
             .flatten();
         if let Some(traffic) = &traffic {
             let metadata = &mut request.dynamic_metadata;
@@ -452,8 +452,9 @@ fn start_access_logs(dir: &Path, proxy: &StartingProxy) -> Option<AccessLogs> {
 }
 
 /// Starts the traffic pipe. Failure is not fatal because Envoy can run without it.
-fn start_traffic_counter(dir: &Path) -> Option<TrafficCounter> {
-    let started = TrafficCounter::start(dir).inspect_err(|error| {
+fn start_traffic_counter(sockets: &SocketDir) -> Option<TrafficCounter> {
+    let admin = EnvoyAdmin::new(&sockets.admin_socket());
+    let started = TrafficCounter::start(sockets.dir(), admin).inspect_err(|error| {
         tracing::warn!(%error, "failed to create the traffic pipe; this proxy's requests will not be counted");
     });
     started.ok()

@@ -8,6 +8,7 @@ mod entry;
 mod hangs;
 mod hosts;
 mod pending;
+mod retries;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::unix::pipe;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -31,9 +33,13 @@ use entry::TrafficEntry;
 use hangs::HangDetector;
 use hosts::HostEntry;
 use pending::PendingTraffic;
+use retries::{OverloadDetector, limit_retries};
 
 /// Longest time between two checks for overload. Envoy answers slowly just when it loads too much.
 const MAX_OVERLOAD_POLL_DELAY: Duration = Duration::from_secs(10);
+
+/// Number of overloaded clusters that can wait for Envoy. Others are found again.
+const OVERLOAD_QUEUE_CAPACITY: usize = 64;
 
 /// What has been counted, and not been reported yet.
 #[derive(Debug, Default)]
@@ -72,7 +78,7 @@ impl TrafficCounter {
     ///
     /// # Errors
     /// Fails if the platform or directory does not support named pipes.
-    pub(crate) fn start(dir: &Path) -> io::Result<Self> {
+    pub(crate) fn start(dir: &Path, admin: EnvoyAdmin) -> io::Result<Self> {
         let path = dir.join(torii_ir::AgentTelemetry::TRAFFIC_PIPE_NAME);
         create_fifo(&path)?;
         let receiver = pipe::OpenOptions::new().open_receiver(&path)?;
@@ -83,8 +89,15 @@ impl TrafficCounter {
             ended: CancellationToken::new(),
             tasks: JoinSet::new(),
         };
-        let reader = read(receiver, Arc::clone(&counter.counts), counter.ended.clone());
+        let (overloaded, queue) = mpsc::channel(OVERLOAD_QUEUE_CAPACITY);
+        let reader = read(
+            receiver,
+            Arc::clone(&counter.counts),
+            overloaded,
+            counter.ended.clone(),
+        );
         counter.tasks.spawn(reader);
+        counter.tasks.spawn(limit_retries(admin, queue));
         Ok(counter)
     }
 
@@ -141,14 +154,20 @@ async fn poll_overload(admin: &EnvoyAdmin, max_heap_bytes: u64, counts: &Request
     }
 }
 
-/// Counts the lines of the pipe until EOF.
-async fn read(receiver: pipe::Receiver, counts: Arc<RequestCounts>, ended: CancellationToken) {
+/// Counts the lines of the pipe until EOF, and sends the names of `overloaded` clusters.
+async fn read(
+    receiver: pipe::Receiver,
+    counts: Arc<RequestCounts>,
+    overloaded: mpsc::Sender<String>,
+    ended: CancellationToken,
+) {
     let _ended = ended.drop_guard();
     let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, receiver);
     let mut line = Vec::new();
     let mut has_warned = false;
     let mut has_started = false;
     let mut hangs = HangDetector::default();
+    let mut overloads = OverloadDetector::default();
     loop {
         line.clear();
         match reader.read_until(b'\n', &mut line).await {
@@ -169,7 +188,11 @@ async fn read(receiver: pipe::Receiver, counts: Arc<RequestCounts>, ended: Cance
         }
         match TrafficEntry::parse(&text) {
             Some(mut entry) => {
-                hangs.classify(&mut entry, Instant::now());
+                let now = Instant::now();
+                hangs.classify(&mut entry, now);
+                if let Some(cluster) = overloads.record(&entry, now) {
+                    let _ = overloaded.try_send(cluster.to_owned());
+                }
                 counts.pending.count(&entry);
             }
             None if has_warned => {}

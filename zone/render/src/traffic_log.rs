@@ -17,9 +17,10 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 
 /// In microseconds. Missing unless the response was completed.
 const DURATION: &str = "%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%";
-/// The milliseconds until the client had sent the request, and until the request ended in any way. Then the
-/// endpoint.
-const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%,%UPSTREAM_REMOTE_ADDRESS%";
+/// The milliseconds until the client had sent the request, and until the request ended in any way.
+const WAIT: &str = "%REQUEST_DURATION%,%DURATION%";
+/// With it, the agent lowers the retry budget of an overloaded backend. A MeshGateway has no budget.
+const ATTEMPTS: &str = "%UPSTREAM_REQUEST_ATTEMPT_COUNT%";
 /// A client can choose the ID on some listeners. It can have a tab but no carriage return, so it comes last.
 const REQUEST_ID: &str = "\r%REQ(X-REQUEST-ID):64%";
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
@@ -28,24 +29,32 @@ const GRPC_STATUS: &str = "\t%GRPC_STATUS_NUMBER%";
 const SAMPLE: &str =
     "\t%REQ(:METHOD):32%\t%REQ(X-ENVOY-ORIGINAL-HOST?:AUTHORITY):255%\t%PATH(NQ:ORIG_OR_PATH):256%";
 
-/// Makes the rendered `listeners` write one line to `pipe` for each request and TCP connection.
+/// Makes the rendered listeners of `gateway` write one line to `pipe` for each request and TCP connection.
 pub fn add(
-    listeners: &[ir::Listener],
+    gateway: &ir::Gateway,
     pipe: &str,
     agent: &ir::AgentTelemetry,
     snapshot: &mut XdsSnapshot,
 ) {
-    let (wait, id) = if agent.traffic_waits {
-        (WAIT, REQUEST_ID)
+    let attempts = if gateway.http.is_transparent {
+        ATTEMPTS
     } else {
-        ("", "")
+        "-"
+    };
+    let (wait, id) = if agent.traffic_waits {
+        (
+            format!(",{WAIT},{attempts},%UPSTREAM_REMOTE_ADDRESS%"),
+            REQUEST_ID,
+        )
+    } else {
+        (String::new(), "")
     };
     let http_result = format!("%RESPONSE_CODE%\t{DURATION}{wait}\t%RESPONSE_CODE_DETAILS%");
     let request = match agent.traffic_format {
         TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}{id}"),
         TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}{id}"),
     };
-    for listener in listeners {
+    for listener in gateway.listeners.iter() {
         let log = |result: &str, route: &str| {
             let line = format!(
                 "{result}\t{}\t%UPSTREAM_CLUSTER_RAW%\t{route}",

@@ -254,7 +254,7 @@ impl CachedProxy {
         let servable = on_demand::servable(shared, &input.telemetry);
         let mut snapshot = render_listeners(&servable, &proxy);
         if let Some(pipe) = &input.telemetry.traffic_pipe {
-            traffic_log::add(&gateway.listeners, pipe, &input.telemetry, &mut snapshot);
+            traffic_log::add(gateway, pipe, &input.telemetry, &mut snapshot);
             if input.telemetry.counts_handshakes {
                 traffic_log::add_handshakes(&gateway.listeners, pipe, &mut snapshot);
             }
