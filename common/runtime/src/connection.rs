@@ -29,9 +29,19 @@ const PREAUTH_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for a client to finish sending a request that already has its response.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What the end of a connection's input says about its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    /// The input ends without an error only after a `close_notify`.
+    Tls,
+    /// The input also seems to end in order after a write has found the connection reset.
+    Plaintext,
+}
+
 /// Serves a connection until it closes. After `stop`, only in-flight requests are completed.
 pub(crate) async fn serve<S>(
     mut stream: S,
+    transport: Transport,
     peer: PeerInfo,
     router: Router,
     stop: &CancellationToken,
@@ -57,6 +67,7 @@ pub(crate) async fn serve<S>(
     let mut stream = Prefixed {
         prefix,
         stream,
+        transport,
         has_closed: Arc::clone(&peer.has_closed),
     };
     let service = service_fn(move |request: Request<Incoming>| {
@@ -173,7 +184,30 @@ impl Prefix {
 struct Prefixed<S> {
     prefix: Prefix,
     stream: S,
+    transport: Transport,
     has_closed: Arc<AtomicBool>,
+}
+
+impl<S: AsyncRead + Unpin> Prefixed<S> {
+    /// Returns the result of a write. After a failure, it first reads what the client has still sent: one that
+    /// closes in order with unread data resets the connection after its `close_notify`.
+    fn finish_write<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        result: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if self.transport == Transport::Tls && matches!(result, Poll::Ready(Err(_))) {
+            let mut bytes = [0; 1024];
+            while !self.has_closed.load(Ordering::Acquire) {
+                if ready!(Pin::new(&mut *self).poll_read(cx, &mut ReadBuf::new(&mut bytes)))
+                    .is_err()
+                {
+                    break;
+                }
+            }
+        }
+        result
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
@@ -198,17 +232,19 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Prefixed<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Prefixed<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let result = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.finish_write(cx, result)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let result = Pin::new(&mut self.stream).poll_flush(cx);
+        self.finish_write(cx, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -220,7 +256,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Prefixed<S> {
         cx: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bytes)
+        let result = Pin::new(&mut self.stream).poll_write_vectored(cx, bytes);
+        self.finish_write(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use crate::connection::Transport;
 use crate::preauth_limit::{PreauthLimiter, PreauthPermit};
 use crate::{connection, fd_limit};
 
@@ -196,7 +197,7 @@ pub async fn serve_tls(
                 }),
                 permit,
             };
-            connection::serve(stream, peer, router, &stop, &options).await;
+            connection::serve(stream, Transport::Tls, peer, router, &stop, &options).await;
         })
     })
     .await
@@ -225,7 +226,7 @@ pub async fn serve_plain(
                 client_certs: None,
                 permit,
             };
-            connection::serve(stream, peer, router, &stop, &options).await;
+            connection::serve(stream, Transport::Plaintext, peer, router, &stop, &options).await;
         })
     })
     .await

@@ -148,6 +148,54 @@ pub(super) fn connector(certificate: &CertificateDer<'static>) -> TlsConnector {
 }
 
 #[tokio::test]
+async fn client_that_resets_during_write_has_closed_only_after_close_notify() {
+    for sends_close_notify in [true, false] {
+        let (peers, mut arrived) = tokio::sync::mpsc::channel(1);
+        let respond = Arc::new(tokio::sync::Notify::new());
+        let may_respond = Arc::clone(&respond);
+        let handler = move |Extension(peer): Extension<PeerInfo>| async move {
+            peers.send(peer).await.unwrap();
+            may_respond.notified().await;
+            "response"
+        };
+        let (config, certificate) = server_tls_config();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        stream.set_nodelay(true).unwrap();
+        let stop = CancellationToken::new();
+        let router = Router::new().route("/", get(handler));
+        let server = tokio::spawn(serve_tls(
+            listener,
+            Arc::new(config),
+            router,
+            stop.clone(),
+            ServeOptions::new("test"),
+        ));
+        let name = ServerName::try_from("localhost").unwrap();
+        let mut client = connector(&certificate).connect(name, stream).await.unwrap();
+        client
+            .write_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+            .await
+            .unwrap();
+        let peer = arrived.recv().await.unwrap();
+
+        if sends_close_notify {
+            client.get_mut().1.send_close_notify();
+            client.flush().await.unwrap();
+        }
+        client.get_ref().0.set_zero_linger().unwrap();
+        drop(client);
+        // The runtime has one thread, so the server writes before it learns of the new input.
+        respond.notify_one();
+        stop.cancel();
+        server.await.unwrap().unwrap();
+        assert_eq!(peer.has_closed(), sends_close_notify);
+    }
+}
+
+#[tokio::test]
 async fn tls_port_serves_both_versions_with_and_without_alpn() {
     let (config, certificate) = server_tls_config();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
