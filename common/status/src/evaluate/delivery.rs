@@ -130,7 +130,14 @@ impl Evaluation<'_> {
         if let [first, others @ ..] = &pending[..]
             && self.is_stored_in(zone)
         {
-            let reason = format!("has yet to acknowledge revision {}", scope.revision);
+            let mut reason = format!("has yet to acknowledge revision {}", scope.revision);
+            // A status lists this error at once, while the proxy still has time to connect.
+            let mut of_proxy = evidence.of_proxy(&zone.name, first);
+            if let Some(lost) =
+                of_proxy.find(|problem| problem.code == ProblemCode::ProxyDisconnected)
+            {
+                reason = format!("{reason}, because it is {}", lost.reason);
+            }
             problems.push(ReportedProblem {
                 proxy: first.id.clone(),
                 other_proxies: others.len().try_into().unwrap_or(u32::MAX),
