@@ -342,3 +342,15 @@ def test_wait_for_only_a_certificate_needs_its_disconnected_proxy(site):
         proxy.start()
         site.deployment.torii("apply", "-f", "-", documents=certificate_secrets("wildcard", site.deployment.wildcard))
         wait_until(lambda: site.try_serve().returncode == 0)
+
+
+def test_token_for_dotted_gateway_tag_admits_its_proxy(site):
+    site.serve()
+    tags = {"torii.io/gateway": "edge.shop", "kuma.io/service": "edge_shop_gateway"}
+    address = "127.0.0.39"
+    networking = {"address": address, "gateway": {"type": "BUILTIN", "tags": tags}}
+    site.deployment.start_proxy("east", {"type": "Dataplane", "mesh": "default", "name": proxy_name(address), "networking": networking})
+    try:
+        wait_until(lambda: Connection(address).start("/").status == 404)
+    finally:
+        site.deployment.remove_proxy("east", address)

@@ -102,3 +102,24 @@ fn host_of_route_written_in_zone_neither_fails_over_nor_is_offered() {
     assert_eq!(addresses(&zone), ["app.internal"]);
     assert!(zone.offered().is_empty());
 }
+
+#[test]
+fn host_that_leads_back_to_gateway_is_error_and_no_failover() {
+    let mut zone = zone_with_offered_host();
+    zone.put(
+        &offer("c", "10.3.0.1", 15_443, &[("app", true)])
+            .replace("ns/app", "10.1.0.1")
+            .replace(r#""port":80"#, r#""port":8080"#),
+    );
+    let route = HOST_ROUTE.replace("app.internal, port: 80", "10.1.0.1, port: 8080");
+    zone.put(&global("HTTPRoute", "app", &route));
+    let rendered = render_gateway(&view(&zone.index));
+    let problems = [
+        problem_lines(&rendered.errors),
+        problem_lines(&rendered.notes),
+    ]
+    .concat()
+    .join("\n");
+    assert!(problems.contains("proxy itself listens on"), "{problems}");
+    assert!(!problems.contains("fails over"), "{problems}");
+}
