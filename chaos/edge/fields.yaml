@@ -193,6 +193,11 @@ kinds:
         limits.maxRequests: 13
         timeouts.connect: 3s
         timeouts.connectionIdle: 7s
+    - set: {limits.maxRequestsPerSecond: 14}
+    - base: {outlierDetection: {}}
+      set: {outlierDetection.consecutiveErrors: 7, outlierDetection.ejectionTime: 40s}
+    - base: {faultInjection: {status: 500}}
+      set: {faultInjection.delay: 2s, faultInjection.percent: 10, faultInjection.status: 502}
     # The default depends on the protocol.
     - base: {loadBalancer: RoundRobin}
       set: {loadBalancer: LeastRequest}

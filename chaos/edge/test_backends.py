@@ -89,6 +89,25 @@ def test_health_check_avoids_member_that_answers_with_errors(site, start_server)
     assert {request["headers"]["host"] for request in bad.requests if request["path"] == "/healthy"} == {"localhost"}
 
 
+def test_backend_policy_ejects_limits_and_injects_faults(site, start_server):
+    good, bad = start_server(), start_server()
+    bad.fault = "503"
+    one = [host(good.server_port)]
+    routes = route(pool=[*one, host(bad.server_port)], limited=one, faulty=one)
+    settings = {
+        "pool": {"outlierDetection": {"consecutiveErrors": 2, "ejectionTime": "5m"}},
+        "limited": {"limits": {"maxRequestsPerSecond": 2}},
+        "faulty": {"faultInjection": {"status": 418}},
+    }
+    for rule, name in zip(routes["spec"]["rules"], settings):
+        rule["name"] = name
+    site.serve(routes, *(policy("BackendTrafficPolicy", name, {**site.on_route("app"), "sectionName": name}, **spec) for name, spec in settings.items()))
+    assert [site.status("/pool") for _ in range(60)].count(503) == 2
+    assert site.status("/limited") == 200
+    wait_until(lambda: 429 in {site.status("/limited") for _ in range(10)})
+    assert site.status("/faulty") == 418
+
+
 def test_each_failure_is_listed_with_its_cause(site, start_server):
     ca, past = site.deployment.ca, (datetime.timedelta(days=-2), datetime.timedelta(days=-1))
     with_tls = {

@@ -34,7 +34,7 @@ use torii_resource::tags::Tags;
 
 use crate::model::BackendTarget;
 
-pub use backend_traffic::{BackendCheck, BackendTraffic, CheckRequest};
+pub use backend_traffic::{BackendCheck, BackendTraffic, CheckRequest, Ejection, InjectedFaults};
 pub use client_traffic::ResolvedClientTraffic;
 pub use closed::ClosedRequests;
 pub use global_traffic::GlobalTraffic;

@@ -42,7 +42,8 @@ pub use authorization::{
     HttpAuthorization, SourceRanges,
 };
 pub use backend_traffic::{
-    BackendBalancer, BackendHealthCheck, BackendLimits, BackendTimeouts, BackendTrafficPolicy,
+    BackendBalancer, BackendFaults, BackendHealthCheck, BackendLimits, BackendOutliers,
+    BackendTimeouts, BackendTrafficPolicy,
 };
 pub use bypass::IntendedBypass;
 pub use client_traffic::{

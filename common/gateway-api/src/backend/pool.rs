@@ -16,7 +16,9 @@ impl RouteBackends<'_, '_> {
                 self.used.remove(&backend.target);
             }
             pool_hosts(&mut rule.backends);
-            let traffic = BackendTraffic::of(&rule.policies).map(Arc::new);
+            let traffic = BackendTraffic::of(&rule.policies)
+                .and_then(BackendTraffic::for_clusters)
+                .map(Arc::new);
             for backend in &mut rule.backends {
                 if let BackendTarget::Service(used) = &mut backend.target {
                     used.traffic.clone_from(&traffic);

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use serde::Serialize;
 use torii_ir::{Duration, Source, Sourced};
 use torii_resource::edge::{BackendBalancer, BackendTrafficPolicy};
+use torii_resource::json_kind::IntOrString;
 
 use super::compile::duration;
 use super::{AttachedPolicy, PolicyContent};
@@ -26,6 +27,35 @@ pub struct BackendTraffic {
     pub max_requests: Option<Sourced<u32>>,
     /// `loadBalancer`.
     pub balancer: Option<Sourced<BackendBalancer>>,
+    /// `outlierDetection`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ejection: Option<Sourced<Ejection>>,
+    /// `limits.maxRequestsPerSecond`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_per_second: Option<Sourced<u32>>,
+    /// `faultInjection`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<Sourced<InjectedFaults>>,
+}
+
+/// The ejection of endpoints that answer with errors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Ejection {
+    /// At least 1.
+    pub consecutive_errors: u32,
+    /// Duration of the first ejection. `None` selects the default.
+    pub time: Option<Duration>,
+}
+
+/// The faults of a rule's requests, of which there is at least one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct InjectedFaults {
+    /// Not zero.
+    pub delay: Option<Duration>,
+    /// From 400 to 599.
+    pub status: Option<u32>,
+    /// How many of a million requests get each fault.
+    pub per_million: u32,
 }
 
 /// A health check. `None` selects the default.
@@ -85,6 +115,18 @@ impl BackendTraffic {
             unhealthy_threshold: check.unhealthy_threshold,
             healthy_threshold: check.healthy_threshold,
         });
+        let ejection = spec.outlier_detection.map(|outliers| Ejection {
+            consecutive_errors: outliers.consecutive_errors.unwrap_or(5),
+            time: outliers.ejection_time.map(duration),
+        });
+        let faults = spec.fault_injection.map(|faults| {
+            let percent = faults.percent.as_ref().and_then(IntOrString::to_f64);
+            InjectedFaults {
+                delay: faults.delay.map(duration),
+                status: faults.status,
+                per_million: (percent.unwrap_or(100.0) * 10_000.0).round() as u32,
+            }
+        });
         Self {
             connect_timeout: sourced(timeouts.connect.map(duration), policy, "timeouts.connect"),
             idle_timeout: sourced(
@@ -101,7 +143,24 @@ impl BackendTraffic {
             ),
             max_requests: sourced(limits.max_requests, policy, "limits.maxRequests"),
             balancer: sourced(spec.load_balancer, policy, "loadBalancer"),
+            ejection: sourced(ejection, policy, "outlierDetection"),
+            requests_per_second: sourced(
+                limits.max_requests_per_second,
+                policy,
+                "limits.maxRequestsPerSecond",
+            ),
+            faults: sourced(faults, policy, "faultInjection"),
         }
+    }
+
+    /// Returns the settings of clusters, if there are any. The others apply to routes.
+    pub fn for_clusters(self) -> Option<Self> {
+        let rest = Self {
+            requests_per_second: None,
+            faults: None,
+            ..self
+        };
+        (rest != Self::default()).then_some(rest)
     }
 
     /// Returns the values that [`MergedPolicies`](super::MergedPolicies) selects: for each field that of the
@@ -129,6 +188,9 @@ impl BackendTraffic {
             max_pending_requests: self.max_pending_requests.or(weaker.max_pending_requests),
             max_requests: self.max_requests.or(weaker.max_requests),
             balancer: self.balancer.or(weaker.balancer),
+            ejection: self.ejection.or(weaker.ejection),
+            requests_per_second: self.requests_per_second.or(weaker.requests_per_second),
+            faults: self.faults.or(weaker.faults),
         }
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::TargetReference;
 use crate::hostname;
-use crate::json_kind::GoDuration;
+use crate::json_kind::{GoDuration, IntOrString};
 use crate::validation::FieldChecker;
 
 /// Sets how a Gateway connects to backends, checks them and chooses among their endpoints.
@@ -28,6 +28,13 @@ pub struct BackendTrafficPolicy {
     /// `LeastRequest` (the default for HTTP) or `RoundRobin`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<BackendBalancer>,
+    /// Also avoids the endpoints that answer with server errors. Any client that can provoke those can then
+    /// get healthy endpoints ejected, so prefer `healthCheck`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outlier_detection: Option<BackendOutliers>,
+    /// Delays or fails requests on purpose, to test their clients. Only for routes and rules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault_injection: Option<BackendFaults>,
 }
 
 /// The timeouts of connections to backends.
@@ -73,7 +80,35 @@ pub struct BackendHealthCheck {
     pub healthy_threshold: Option<u32>,
 }
 
-/// Limits for all endpoints of a backend together. Each defaults to 50,000.
+/// When an endpoint is ejected. If all are, all get requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct BackendOutliers {
+    /// The number of 5xx responses or failed connections in a row, from 1 to 1,000. Defaults to 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consecutive_errors: Option<u32>,
+    /// The time of the first ejection, from 1s to 5m. Defaults to 5s. Further ones are longer, up to 30s
+    /// or this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ejection_time: Option<GoDuration>,
+}
+
+/// Faults that the gateway injects. Set `delay`, `status` or both.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct BackendFaults {
+    /// Holds a request back for this time, from 1ms to 5m.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay: Option<GoDuration>,
+    /// Answers with this status, from 400 to 599, in place of the backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<u32>,
+    /// The share of requests for each fault, from 0 to 100 (the default). Write a fraction as a string.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub percent: Option<IntOrString>,
+}
+
+/// Limits for all endpoints of a backend together. Those of what is open default to 50,000.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct BackendLimits {
@@ -86,6 +121,10 @@ pub struct BackendLimits {
     /// Requests that the backend is working on. Further ones get 503.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<u32>,
+    /// Requests in a second, for each match of a rule. Further ones get 429. Only for routes and rules. A
+    /// RateLimitPolicy counts for each client, and across proxies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_requests_per_second: Option<u32>,
 }
 
 /// How an endpoint is chosen.
@@ -122,7 +161,47 @@ impl BackendTrafficPolicy {
             checker.positive("maxConnections", limits.max_connections);
             checker.positive("maxPendingRequests", limits.max_pending_requests);
             checker.positive("maxRequests", limits.max_requests);
+            checker.positive("maxRequestsPerSecond", limits.max_requests_per_second);
         });
+        checker.optional(
+            "outlierDetection",
+            self.outlier_detection.as_ref(),
+            |outliers, checker| {
+                checker.range("consecutiveErrors", outliers.consecutive_errors, 1, 1_000);
+                checker.duration_between(
+                    "ejectionTime",
+                    outliers.ejection_time,
+                    (1_000, 300_000),
+                    "1s to 5m",
+                );
+            },
+        );
+        checker.optional(
+            "faultInjection",
+            self.fault_injection.as_ref(),
+            |faults, checker| {
+                checker.reject_if(
+                    faults.delay.is_none() && faults.status.is_none(),
+                    "",
+                    "must have delay or status",
+                );
+                checker.duration_between("delay", faults.delay, (1, 300_000), "1ms to 5m");
+                checker.range("status", faults.status, 400, 599);
+                checker.percentage("percent", faults.percent.as_ref());
+            },
+        );
+        let is_for_http =
+            |target: &TargetReference| ["HTTPRoute", "GRPCRoute"].contains(&target.kind.as_str());
+        if !self.target_refs.iter().all(is_for_http) {
+            let reason =
+                "applies only to HTTPRoutes, GRPCRoutes and their rules: target only those";
+            let rate = self
+                .limits
+                .as_ref()
+                .and_then(|limits| limits.max_requests_per_second);
+            checker.reject_if(rate.is_some(), "limits.maxRequestsPerSecond", reason);
+            checker.reject_if(self.fault_injection.is_some(), "faultInjection", reason);
+        }
     }
 }
 

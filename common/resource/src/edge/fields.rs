@@ -67,7 +67,10 @@ const BACKEND_TRAFFIC: &[Declaration] = &[
     field("limits.maxConnections", Setting),
     field("limits.maxPendingRequests", Setting),
     field("limits.maxRequests", Setting),
+    field("limits.maxRequestsPerSecond", Setting),
     field("loadBalancer", Setting),
+    field("outlierDetection", Setting),
+    field("faultInjection", Setting),
 ];
 
 const BODY_LIMIT: &[Declaration] = &[field("maxRequestSize", Restriction)];

@@ -99,6 +99,8 @@ cases:
       - {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a, sectionName: a}], limits: {maxConnections: 1, maxPendingRequests: 2, maxRequests: 3}}
       - {targetRefs: *on_gateway, healthCheck: {path: /a, statuses: [201], hostname: a.example, interval: 3s, timeout: 2s, unhealthyThreshold: 3, healthyThreshold: 2}}
       - {targetRefs: [{kind: GRPCRoute, name: b}], healthCheck: {grpcService: a}}
+      - {targetRefs: *on_gateway, outlierDetection: {consecutiveErrors: 7, ejectionTime: 40s}}
+      - {targetRefs: [{kind: HTTPRoute, name: a}], limits: {maxRequestsPerSecond: 4}, faultInjection: {delay: 2s, status: 502, percent: 10}}
       - {targetRefs: [{kind: Gateway, name: edge, mesh: default, tags: {side: a}}], healthCheck: {}}
   - {type: GRPCRoute, name: b.shop, spec: {parentRefs: [{name: edge}], hostnames: [b.example], rules: [{backendRefs: [*api]}]}}
 - [{type: BodyLimitPolicy, name: a.shop, spec: {targetRefs: *targets, maxRequestSize: 1Ki}}]

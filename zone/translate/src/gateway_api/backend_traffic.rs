@@ -1,7 +1,9 @@
 //! Applies BackendTrafficPolicies to the clusters of a Gateway, and the defaults in which those differ from
 //! Kuma's (`docs/reference/defaults.md`).
 
-use torii_gateway_api::edge::{BackendCheck, BackendTraffic, CheckRequest, PolicyLevel};
+use torii_gateway_api::edge::{
+    BackendCheck, BackendTraffic, CheckRequest, Ejection, PolicyContent, PolicyLevel,
+};
 use torii_gateway_api::{BackendTarget, ResolvedGateway, ResolvedRule};
 use torii_ir::{self as ir, Diagnostics, Duration, Sourced, Upstream};
 use torii_resource::defaults;
@@ -65,6 +67,10 @@ pub(super) fn apply(
             breaker.sources.splice(..0, limit.source);
         }
     }
+    if let Some(Sourced { value, source }) = traffic.ejection {
+        eject_for_errors(value, &mut breaker.outlier_detection);
+        breaker.sources.splice(..0, source);
+    }
     if let Some(Sourced { value, source }) = traffic.balancer {
         cluster.balancer = (value == BackendBalancer::LeastRequest).then_some(LEAST_REQUEST);
         cluster.balancer_sources.splice(..0, source);
@@ -83,6 +89,53 @@ pub(super) fn apply(
         let settings = cluster.health_check.get_or_insert_default();
         settings.probe = Some(probe);
         settings.sources.insert(0, source);
+    }
+}
+
+fn eject_for_errors(ejection: Ejection, outliers: &mut ir::OutlierDetection) {
+    outliers.detection = ir::Detection::Detectors(ir::Detectors {
+        total_errors: Some(ir::Detector {
+            consecutive: Some(ejection.consecutive_errors),
+        }),
+        ..ir::Detectors::default()
+    });
+    if ejection.time.is_some() {
+        outliers.base_ejection_time = ejection.time;
+        // Envoy rejects a maximum below the base.
+        outliers.max_ejection_time = outliers.max_ejection_time.max(ejection.time);
+    }
+}
+
+/// Sets the values of a rule's policies that apply to its routes. They override those of Kuma's policies.
+pub(super) fn apply_to_route(rule: &ResolvedRule, route: &mut ir::TrafficPolicy) {
+    let Some(traffic) = BackendTraffic::of(&rule.policies) else {
+        return;
+    };
+    if let Some(Sourced {
+        value,
+        source: Some(source),
+    }) = traffic.requests_per_second
+    {
+        route.rate_limit = Some(ir::RateLimit {
+            source,
+            requests: value,
+            interval: Duration::from_millis(1_000),
+            status: None,
+            headers: Vec::new(),
+        });
+    }
+    if let Some(Sourced {
+        value: faults,
+        source: Some(source),
+    }) = traffic.faults
+    {
+        let share = ir::Percentage::new(f64::from(faults.per_million) / 10_000.0);
+        route.fault = share.map(|percentage| ir::FaultInjection {
+            source,
+            delay: faults.delay.map(|value| ir::Fault { value, percentage }),
+            abort: faults.status.map(|value| ir::Fault { value, percentage }),
+            bandwidth_kbps: None,
+        });
     }
 }
 
@@ -143,7 +196,9 @@ pub(super) fn report_mesh_services(rule: &ResolvedRule, xds_name: &str, report: 
         return;
     }
     for policy in rule.policies.iter().map(|attached| &attached.policy) {
-        if policy.kind == BackendTraffic::KIND {
+        if let Ok(PolicyContent::BackendTraffic(traffic)) = &policy.content
+            && traffic.clone().for_clusters().is_some()
+        {
             let cause = "does not apply to the mesh services of a route: target the Gateway, or use a Service or Host";
             report_not_applied(&policy.source, cause, xds_name, report);
         }

@@ -8,7 +8,7 @@ use torii_ir::{self as ir, Diagnostics, Source, Sourced};
 use torii_resource::targetref::{Destination, TargetKind};
 
 use super::TableContext;
-use crate::gateway_api::{backends, failover};
+use crate::gateway_api::{backend_traffic, backends, failover};
 use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget, RuleValues};
 use crate::policy::{retry, route};
 use crate::upstream::name;
@@ -71,6 +71,7 @@ pub(super) fn translate(
         xds_name: context.table,
     };
     let mut traffic = route::translate(&context, report);
+    backend_traffic::apply_to_route(rule, &mut traffic);
     if let Some(policy) = policy {
         let retry = failover::retry(policy, traffic.retry.take());
         failover::check_retry(&retry, context.xds_name, report);
