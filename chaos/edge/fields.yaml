@@ -218,6 +218,7 @@ kinds:
     - {base: {maxRequestSize: 1Mi, <<: *exemptions}, alone: *exempt-parts}
 
   ClientTrafficPolicy:
+    - set: {metricsPort: 5670}
     - base: {tracing: {endpoint: "192.0.2.9:4317"}}
       set:
         tracing.endpoint: http://192.0.2.9:4318

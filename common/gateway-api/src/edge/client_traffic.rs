@@ -74,6 +74,7 @@ impl ResolvedClientTraffic {
                 route_defaults,
                 access_log: first.access_log.or(second.access_log),
                 tracing: first.tracing.or(second.tracing),
+                metrics_port: first.metrics_port.or(second.metrics_port),
                 origins: Vec::new(),
                 sets_forwarded_headers: false,
                 omits_forwarded_host: false,
@@ -145,6 +146,9 @@ impl PolicyReader<'_, '_> {
             route_defaults: self.route_defaults(&timeouts, spec.retry).map(Arc::new),
             access_log: spec.access_log.and_then(|log| self.access_log(&log)),
             tracing: spec.tracing.and_then(|tracing| self.tracing(&tracing)),
+            metrics_port: spec
+                .metrics_port
+                .map(|port| Arc::new((self.source.resource.field("spec.metricsPort"), port))),
             ..ir::ClientSettings::default()
         };
         Ok(ResolvedClientTraffic {

@@ -88,6 +88,9 @@ pub struct ClientSettings {
     /// Translation turns it into the [tracing of each proxy](crate::Proxy::chain_tracing).
     #[serde(skip_serializing_if = "is_default")]
     pub tracing: Option<Arc<ClientTracing>>,
+    /// Translation adds it to the [metrics ports of each proxy](crate::Proxy::metrics).
+    #[serde(skip_serializing_if = "is_default")]
+    pub metrics_port: Option<Arc<(Source, u32)>>,
 }
 
 /// The OpenTelemetry collector of a ClientTrafficPolicy.

@@ -68,6 +68,10 @@ pub struct ClientTrafficPolicy {
     /// Sends a span for each HTTP request to an OpenTelemetry collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tracing: Option<GatewayTracing>,
+    /// Serves Envoy's statistics for Prometheus at `/metrics` on this port of each proxy, without
+    /// authentication. Only for whole Gateways.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metrics_port: Option<u32>,
 }
 
 /// The proxies in front of a gateway.
@@ -295,6 +299,16 @@ impl ClientTrafficPolicy {
             GatewayAccessLog::check,
         );
         checker.optional("tracing", self.tracing.as_ref(), GatewayTracing::check);
+        checker.range("metricsPort", self.metrics_port, 1, 65_535);
+        let has_other_target = self
+            .target_refs
+            .iter()
+            .any(|target| target.kind != "Gateway" || target.section_name.is_some());
+        checker.reject_if(
+            self.metrics_port.is_some() && has_other_target,
+            "metricsPort",
+            "shows the statistics of all listeners: target only Gateways, without sectionName",
+        );
         // The redirect of a path that starts with two slashes would lead to another host.
         checker.reject_if(
             self.merge_slashes == Some(false)
@@ -318,9 +332,7 @@ impl ClientTrafficPolicy {
             .is_some_and(|(min, max)| min > max);
         checker.reject_if(is_empty, "tls.minVersion", "must not be above maxVersion");
         if tls.certificate_loading == Some(CertificateLoading::OnDemand) {
-            let mut targets = self.target_refs.iter();
-            checker.reject_if(
-                targets.any(|target| target.kind != "Gateway" || target.section_name.is_some()),
+            checker.reject_if(has_other_target,
                 "tls.certificateLoading",
                 "OnDemand applies to the ListenerSets of a Gateway: target only Gateways, without sectionName",
             );

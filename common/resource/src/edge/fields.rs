@@ -104,6 +104,7 @@ const CLIENT_TRAFFIC: &[Declaration] = &[
     field("retry", Setting),
     field("accessLog", Setting),
     field("tracing", Setting),
+    field("metricsPort", Setting),
 ];
 
 const COMPRESSION: &[Declaration] = &[
@@ -290,7 +291,7 @@ impl PolicyFields {
         let mut found = Vec::new();
         for (name, field) in self.iter() {
             let (is_usable, needs): (fn(&ListenerTraffic) -> bool, _) = match name {
-                "accessLog" | "clientCertificate.caRef" | UNKNOWN => continue,
+                "accessLog" | "clientCertificate.caRef" | "metricsPort" | UNKNOWN => continue,
                 "clientAddress" if field.has_only_proxy_protocol() => continue,
                 "http3" | "clientCertificate.forward" => {
                     (|on| on.is_http && on.terminates_tls, "an HTTPS listener")

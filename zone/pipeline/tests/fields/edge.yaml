@@ -112,7 +112,7 @@ cases:
       - {targetRefs: *on_gateway, clientAddress: {trustedSources: [192.0.2.1], header: a}}
       - {targetRefs: *on_gateway, timeouts: {request: 7s, streamIdle: 70s, connectionIdle: 80s, requestHeaders: 3s, upload: 9s}}
       - {targetRefs: *on_gateway, retry: {attempts: 2, codes: [503], backoff: 1s}, accessLog: {path: /tmp/access.log}}
-      - {targetRefs: *on_gateway, tracing: {endpoint: "192.0.2.9:4317", percent: 10}}
+      - {targetRefs: *on_gateway, tracing: {endpoint: "192.0.2.9:4317", percent: 10}, metricsPort: 5670}
       - {targetRefs: *on_gateway, mergeSlashes: true, ambiguousPaths: Allow, upgrades: [tcp]}
       - {targetRefs: *on_gateway, clientCertificate: {caRef: {name: ca}, mode: Optional, forward: true}, http3: {advertisedPort: 443}}
       - {targetRefs: *on_gateway, headers: {underscores: Drop, maxSize: 2Ki, forwarded: Set}, tls: {minVersion: '1.2', maxVersion: '1.3'}}

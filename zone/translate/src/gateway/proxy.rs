@@ -12,7 +12,7 @@ use torii_resource::{ResourceKey, kinds};
 
 use crate::gateway::telemetry::GatewayTelemetry;
 use crate::policy::telemetry::{ProxyHost, TelemetryProxy};
-use crate::policy::{access_log, tracing};
+use crate::policy::{access_log, metrics, tracing};
 
 /// The settings of a gateway group that are completed for each proxy.
 #[derive(Debug, Default, PartialEq)]
@@ -77,6 +77,12 @@ impl ProxyTranslator {
         };
         self.telemetry
             .apply(&described, self.trace.as_ref(), &mut node, report);
+        let mut chains = self.served().flat_map(|listener| &listener.chains);
+        // Only the policy of a whole Gateway has one.
+        if let Some((source, port)) = chains.find_map(|chain| chain.client.metrics_port.as_deref())
+        {
+            metrics::add_port(&described, source, *port, &mut node.metrics, report);
+        }
         for chain in self.served().flat_map(|listener| &listener.chains) {
             tracing::add_to_chain(&described, chain, &mut node, report);
             if let Some(log) = chain.client.access_log.as_deref() {

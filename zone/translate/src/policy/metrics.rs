@@ -1,4 +1,4 @@
-//! Translates the MeshMetrics of a proxy into the ports that Prometheus scrapes (targetref §4.9).
+//! Translates the policies of a proxy into the ports that Prometheus scrapes (targetref §4.9).
 
 use serde_json::json;
 use torii_ir::name::METRICS_PREFIX;
@@ -37,28 +37,55 @@ pub fn listeners(
         let source = list.resource.field(format!("{}[{index}]", list.field));
         let include_unused = merged.conf.sidecar.include_unused;
         let prometheus = backend.prometheus.as_ref().ok_or("prometheus is missing");
-        let new = prometheus
-            .and_then(|backend| listener(proxy, &source, backend, include_unused))
-            .and_then(|new| {
-                let is_taken = inbound_ports.contains(&new.port)
-                    || proxy
-                        .local_addresses
-                        .is_own_listener(proxy.address, new.port)
-                    || listeners.iter().any(|other| other.port == new.port);
-                if is_taken {
-                    Err("the proxy already listens on this port: choose another one")
-                } else if listeners.iter().any(|other| other.name == new.name) {
-                    Err("another backend has the same clientId: give each one its own")
-                } else {
-                    Ok(new)
-                }
-            });
-        match new {
-            Ok(new) => listeners.push(new),
-            Err(reason) => report_error(&source, format!("is not served: {reason}"), report),
-        }
+        let new = prometheus.and_then(|backend| listener(proxy, &source, backend, include_unused));
+        add(proxy, &source, new, inbound_ports, &mut listeners, report);
     }
     listeners
+}
+
+/// Adds the port of a ClientTrafficPolicy to those of a gateway's MeshMetrics.
+pub(crate) fn add_port(
+    proxy: &TelemetryProxy<'_>,
+    source: &Source,
+    port: u32,
+    listeners: &mut Vec<MetricsListener>,
+    report: &mut Diagnostics,
+) {
+    let backend = MetricPrometheus {
+        client_id: Some(format!("port-{port}")),
+        port,
+        path: "/metrics".to_owned(),
+        tls: None,
+    };
+    let new = listener(proxy, source, &backend, false);
+    add(proxy, source, new, &[], listeners, report);
+}
+
+/// Adds a listener, or reports why it cannot be served.
+fn add(
+    proxy: &TelemetryProxy<'_>,
+    source: &Source,
+    new: Result<MetricsListener, &str>,
+    inbound_ports: &[u32],
+    listeners: &mut Vec<MetricsListener>,
+    report: &mut Diagnostics,
+) {
+    let is_taken = |port| {
+        inbound_ports.contains(&port)
+            || proxy.local_addresses.is_own_listener(proxy.address, port)
+            || listeners.iter().any(|other| other.port == port)
+    };
+    let reason = match new {
+        Ok(new) if is_taken(new.port) => {
+            "the proxy already listens on this port: choose another one"
+        }
+        Ok(new) if listeners.iter().any(|other| other.name == new.name) => {
+            "another backend has the same clientId: give each one its own"
+        }
+        Ok(new) => return listeners.push(new),
+        Err(reason) => reason,
+    };
+    report_error(source, format!("is not served: {reason}"), report);
 }
 
 fn listener(
