@@ -33,6 +33,11 @@ def install_group(clusters):
 
 
 @group
+def shared_group(clusters):
+    return clusters.start()
+
+
+@group
 def volumes_group(clusters):
     return clusters.start()
 

@@ -17551,6 +17551,40 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/gateway-api/endpoints:
+    put:
+      tags:
+      - Status
+      summary: >-
+        Serves newer endpoints of Kubernetes Services than the store has, until their
+        stored resources change.
+      description: |-
+        It needs neither a quorum nor a disk, and nothing is stored. Each `torii-kube` repeats the request while
+        the store lags behind its cluster.
+      operationId: putEndpoints
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: "#/components/schemas/UnstoredEndpoints"
+        required: true
+      responses:
+        "204":
+          description: The proxies will get the endpoints.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/gateway-api/status:
     get:
       tags:
@@ -21249,6 +21283,26 @@ components:
         problem:
           type: string
           description: Why the cluster does not run it, and the fix. Empty otherwise.
+      additionalProperties: false
+    UnstoredEndpoints:
+      type: object
+      description: >-
+        A Service whose endpoints have changed since it was stored. An item of `PUT
+        /torii/gateway-api/endpoints`.
+      required:
+      - name
+      - stored
+      - current
+      properties:
+        name:
+          type: string
+          description: Name of the BackendService, as `NAME.NAMESPACE`.
+        stored:
+          type: object
+          description: Its stored spec. The item is ignored if the store has another.
+        current:
+          type: object
+          description: That spec with the present endpoints.
       additionalProperties: false
   responses:
     BadRequest:

@@ -18,7 +18,7 @@ use torii_resource::gateway_api::status::{
     ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, ParentStatus, find,
 };
 use torii_resource::gateway_api::{
-    EDGE_KINDS, GatewayAddress, MESH_GROUP, NamespacedName, SourceMeta,
+    BackendService, EDGE_KINDS, GatewayAddress, MESH_GROUP, NamespacedName, SourceMeta,
 };
 
 pub use problems::{configuration_problems, object_problems, waiting_problem};
@@ -209,6 +209,20 @@ pub struct GatewayDeployment {
     /// Why the cluster does not run it, and the fix. Empty otherwise.
     #[serde(default)]
     pub problem: String,
+}
+
+/// A Service whose endpoints have changed since it was stored. An item of `PUT /torii/gateway-api/endpoints`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UnstoredEndpoints {
+    /// Name of the BackendService, as `NAME.NAMESPACE`.
+    pub name: String,
+    /// Its stored spec. The item is ignored if the store has another.
+    #[schema(value_type = Object)]
+    pub stored: BackendService,
+    /// That spec with the present endpoints.
+    #[schema(value_type = Object)]
+    pub current: BackendService,
 }
 
 /// The state of a Gateway in one zone.

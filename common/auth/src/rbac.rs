@@ -132,6 +132,8 @@ pub enum Action {
     ReadTrafficSamples,
     /// `PUT /torii/gateway-api/deployments`: `torii-kube` reports the addresses of Gateways.
     ReportDeployments,
+    /// `PUT /torii/gateway-api/endpoints`: `torii-kube` reports the endpoints that the store lacks.
+    ReportEndpoints,
     /// `GET /config`: the control plane's configuration.
     ReadControlPlaneConfig,
     /// `POST /tokens/user`.
@@ -207,7 +209,7 @@ const fn required_callers(action: Action) -> Callers {
             with_any(&[Verb::ViewConfigDump, Verb::ViewStats, Verb::ViewClusters])
         }
         Action::ReadTrafficSamples => Callers::Admins,
-        Action::ReportDeployments => Callers::Admins,
+        Action::ReportDeployments | Action::ReportEndpoints => Callers::Admins,
         Action::ReadControlPlaneConfig => Callers::AllUsers,
         Action::GenerateUserToken => with_any(&[Verb::GenerateUserToken]),
         Action::GenerateZoneToken => with_any(&[Verb::GenerateZoneToken]),
@@ -294,6 +296,7 @@ impl Action {
             Self::ReadScopedStatus => "read status",
             Self::ReadTrafficSamples => "read samples of requests",
             Self::ReportDeployments => "report the deployments of Gateways",
+            Self::ReportEndpoints => "report the endpoints of Services",
             Self::ManageTokens => "issue join tokens, revoke tokens or rotate their keys",
             Self::ReadProxyConfig => "read proxy configuration",
             Self::ReadControlPlaneConfig => "read the control plane configuration",
@@ -369,6 +372,7 @@ mod tests {
         Action::ReadProxyConfig,
         Action::ReadTrafficSamples,
         Action::ReportDeployments,
+        Action::ReportEndpoints,
         Action::ManageTokens,
         Action::ReadControlPlaneConfig,
         Action::GenerateUserToken,

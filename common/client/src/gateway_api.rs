@@ -1,7 +1,7 @@
 //! The status of Gateway API objects.
 
 use http::Method;
-use torii_api_types::gateway_api::{GatewayDeployment, StatusEvent};
+use torii_api_types::gateway_api::{GatewayDeployment, StatusEvent, UnstoredEndpoints};
 
 use super::json_lines::JsonLines;
 use super::{ClientError, HttpRequest, RestClient};
@@ -33,5 +33,14 @@ impl RestClient {
     ) -> Result<(), ClientError> {
         let request = HttpRequest::new(Method::PUT, "/torii/gateway-api/deployments");
         self.request(&request.json(&deployments)?).await.map(drop)
+    }
+
+    /// Makes a zone serve endpoints that it has not stored.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn put_endpoints(&self, services: &[UnstoredEndpoints]) -> Result<(), ClientError> {
+        let request = HttpRequest::new(Method::PUT, "/torii/gateway-api/endpoints");
+        self.request(&request.json(&services)?).await.map(drop)
     }
 }

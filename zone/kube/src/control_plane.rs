@@ -127,6 +127,14 @@ impl ControlPlaneClient {
         }
     }
 
+    /// Returns a client whose reads need no quorum, and can be out of date.
+    pub(crate) fn without_quorum(&self) -> Self {
+        Self {
+            rest: self.rest.clone().stale(true),
+            leadership: self.leadership.clone(),
+        }
+    }
+
     /// Fails if a [reviewing](Self::reviewing) client's delete would. It deletes nothing.
     pub(crate) async fn dry_run_delete(&self, key: ResourceKey) -> Result<(), ControlPlaneError> {
         self.rest.preview_delete(&[key]).await?;
@@ -224,6 +232,14 @@ impl ControlPlaneClient {
     ) -> Result<(), ControlPlaneError> {
         self.fence(self.rest.put_gateway_deployments(deployments))
             .await
+    }
+
+    /// Makes the zone serve endpoints that it has not stored. That needs no Lease.
+    pub(crate) async fn put_endpoints(
+        &self,
+        services: &[torii_api_types::gateway_api::UnstoredEndpoints],
+    ) -> Result<(), ControlPlaneError> {
+        Ok(Box::pin(self.rest.put_endpoints(services)).await?)
     }
 
     /// Reports why the control plane's state cannot be saved. An empty `failure` clears the report.

@@ -20,6 +20,7 @@ mod status;
 mod status_patch;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unstored_endpoints;
 mod watches;
 
 pub(crate) use controller::{CONTROLLER, GatewayApiContext, forward_once, start};

@@ -150,7 +150,7 @@ impl Replica {
             // Until the Lease has been read, it is unknown whether there are caches to wait for.
             let hold = ReadinessHold::new(&self.readiness, "leader election");
             blocker.clear();
-            let _token_exchange = self.start_token_exchange(&clients, &started);
+            let _replica_tasks = self.start_replica_tasks(&clients, &started);
             let reason = tokio::select! {
                 never = self.lead(&clients, &started, &mut elector, hold) => match never {},
                 reason = clients.wait_for_disconnect() => reason,

@@ -17,7 +17,7 @@ use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::tokens::grace_period;
 use torii_api::{AuthenticatedRequest, Problem, Routes, inspect::proxy_query};
-use torii_api_types::gateway_api::GatewayDeployment;
+use torii_api_types::gateway_api::{GatewayDeployment, UnstoredEndpoints};
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
 use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
@@ -77,6 +77,7 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
+        .route(Action::ReportEndpoints, || routes!(put_endpoints))
         .merge(members::routes(ClusterKind::Zone))
         .merge(torii_api::status::routes())
         .merge(torii_api::rollouts::routes())
@@ -125,6 +126,27 @@ async fn put_gateway_deployments(
     let list: Vec<GatewayDeployment> = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(format!("invalid list of deployments: {error}")))?;
     state.gateway_api.set_deployments(&list).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Serves newer endpoints of Kubernetes Services than the store has, until their stored resources change.
+///
+/// It needs neither a quorum nor a disk, and nothing is stored. Each `torii-kube` repeats the request while
+/// the store lags behind its cluster.
+#[utoipa::path(
+    put, path = "/torii/gateway-api/endpoints", operation_id = "putEndpoints",
+    tag = "Status",
+    request_body = [UnstoredEndpoints],
+    responses((status = 204, description = "The proxies will get the endpoints.")),
+)]
+async fn put_endpoints(
+    Extension(state): Extension<Arc<ZoneRouteState>>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    request.require(Action::ReportEndpoints)?;
+    let list = serde_json::from_slice(&request.body)
+        .map_err(|error| Problem::bad_request(format!("invalid list of endpoints: {error}")))?;
+    state.queries.engine.serve_endpoints(list).await;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

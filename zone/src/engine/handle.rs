@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use torii_api_types::gateway_api::UnstoredEndpoints;
 use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 use torii_resource::ResourceKey;
@@ -38,6 +39,8 @@ pub(super) enum EngineRequest {
     SyncDisconnected(ProxyId),
     /// Pending writes were added or removed.
     SyncOverlay,
+    /// Services have other endpoints than the store says.
+    Endpoints(Vec<UnstoredEndpoints>),
     /// The last known good versions of these resources changed without a batch.
     SyncLastKnownGood(Vec<ResourceKey>),
     /// A KDS checkpoint arrived without resource changes.
@@ -89,6 +92,12 @@ impl EngineHandle {
     /// Notifies the engine of last known good versions that changed without their resources.
     pub(super) fn sync_last_known_good(&self, keys: Vec<ResourceKey>) {
         let _ = self.requests.send(EngineRequest::SyncLastKnownGood(keys));
+    }
+
+    /// Serves endpoints that the store lacks. It waits for the engine, so that its callers fill no queue.
+    pub(crate) async fn serve_endpoints(&self, services: Vec<UnstoredEndpoints>) {
+        let _ = self.requests.send(EngineRequest::Endpoints(services));
+        self.query(|_| ()).await;
     }
 
     /// Reports a KDS checkpoint that came without resource changes.

@@ -3,7 +3,8 @@
 //!
 //! A pending write applies only to the stored version that it was authorized against. Any committed
 //! change of that resource takes precedence. Nothing here is durable, because a proxy submits its
-//! resource on every stream.
+//! resource on every stream. The same holds for the endpoints of Kubernetes Services, which `torii-kube`
+//! repeats.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +12,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::mpsc;
 
+use torii_api_types::gateway_api::UnstoredEndpoints;
 use torii_index::ProxyId;
-use torii_resource::{Resource, Stamp};
+use torii_resource::gateway_api::BackendService;
+use torii_resource::{JsonKind as _, Resource, ResourceKey, Stamp};
 use torii_runtime::clock;
 use torii_store::{Batch, Change, KeyPrecondition, Op, Proposal, Store, View};
 
@@ -263,6 +266,29 @@ impl StoreOverlay {
 }
 
 impl Engine {
+    /// Gives the index newer versions of stored Services. The next batch with such a Service replaces its version.
+    pub(super) async fn serve_endpoints(&mut self, services: Vec<UnstoredEndpoints>) {
+        let view = self.store.view();
+        let mut changes = Vec::new();
+        for service in services {
+            let key = ResourceKey::new(BackendService::DESCRIPTOR.name, "", &service.name);
+            if let Some(stored) = view.get(&key)
+                && serde_json::from_slice(&stored.spec)
+                    .is_ok_and(|spec: BackendService| spec == service.stored)
+                && let Ok(spec) = serde_json::to_vec(&service.current)
+            {
+                let current = Resource {
+                    spec: spec.into(),
+                    ..Resource::clone(stored)
+                };
+                changes.push((key, Some(Arc::new(current))));
+            }
+        }
+        let affected = self.update_indexes(|index| index.apply(changes.clone()));
+        let progress = self.progress.borrow().clone();
+        self.process_affected(affected, progress).await;
+    }
+
     /// Updates the index after pending writes were added or removed.
     pub(super) async fn sync_overlay(&mut self) {
         let ids = std::mem::take(&mut self.overlay.lock().unindexed);

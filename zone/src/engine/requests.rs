@@ -46,6 +46,7 @@ impl Engine {
                 self.sync_disconnected(std::iter::once(id)).await
             }
             EngineRequest::SyncOverlay => self.sync_overlay().await,
+            EngineRequest::Endpoints(services) => self.serve_endpoints(services).await,
             EngineRequest::SyncLastKnownGood(keys) => {
                 let view = self.store.view();
                 let versions = keys

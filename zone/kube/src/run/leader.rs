@@ -19,7 +19,7 @@ use crate::cluster::{Leadership, ReadinessHold, WatchReadiness};
 use crate::connections::ControlPlaneClients;
 use crate::control_plane::ConnectedControlPlane;
 use crate::events::EventRecorder;
-use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
+use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink, unstored_endpoints};
 use crate::gateway_instance::{self, InstanceContext};
 use crate::global_gateways::{self, GatewayCopier};
 use crate::leader_election::{LeaderElector, Term};
@@ -108,14 +108,22 @@ impl Replica {
         }
     }
 
-    /// Reviews the tokens of Kuma's proxies until the set is dropped. Every replica does, because the
-    /// zone's leader need not be in the pod that holds the Lease.
-    pub(super) fn start_token_exchange(
+    /// Starts the tasks that every replica runs, because the zone's leader need not be in the pod that holds the
+    /// Lease. Dropping the set stops them.
+    pub(super) fn start_replica_tasks(
         &self,
         clients: &ControlPlaneClients,
         started: &Started,
     ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
+        if let Some(zone) = clients.zone() {
+            let client = self.client.clone();
+            let scope = self.scope.clone();
+            let zone = zone.client.clone();
+            let start =
+                move || unstored_endpoints::run(client.clone(), scope.clone(), zone.clone());
+            tasks.spawn(supervise(unstored_endpoints::TASK, start));
+        }
         if let Some(socket) = self.flags.kuma.kuma_token_socket.clone()
             && let Some(zone) = clients.zone()
             && let Some(namespaces) = &started.namespaces

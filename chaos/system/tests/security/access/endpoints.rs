@@ -549,6 +549,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Action::ReportDeployments,
     ),
     (
+        ServedBy::Zone,
+        Method::PUT,
+        "/torii/gateway-api/endpoints",
+        Action::ReportEndpoints,
+    ),
+    (
         ServedBy::Both,
         Method::GET,
         "/torii/propagation/{revision}",

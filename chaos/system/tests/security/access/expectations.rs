@@ -61,6 +61,7 @@ const fn user_access(action: Action) -> Option<bool> {
         | Action::ManageTokens
         | Action::ReadTrafficSamples
         | Action::ReportDeployments
+        | Action::ReportEndpoints
         | Action::AcceptGlobal
         | Action::AcceptZone
         | Action::ManageMembers

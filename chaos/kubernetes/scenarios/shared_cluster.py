@@ -1,0 +1,54 @@
+"""A global control plane and a zone of three nodes share a cluster, and the zone follows pods without a quorum."""
+
+import pytest
+
+from chaos.harness.files import REPO_ROOT
+from chaos.kubernetes.chart import SHARED_NODES, SYSTEM_NAMESPACE, helm_settings, install, is_pod_ready
+from chaos.kubernetes.clients import BackgroundTraffic, http_get
+from chaos.kubernetes.gateway_api import application, apply, download, gateway, programmed_address, route
+from chaos.kubernetes.zones import PODS
+
+GLOBAL_NAMESPACE = "torii-global"
+ZONE_VALUES = (
+    *("mode=zone", "controlPlane.zone=east", "controlPlane.replicas=3", SHARED_NODES),
+    f"controlPlane.kdsGlobalAddress=grpcs://torii-global-zone-sync.{GLOBAL_NAMESPACE}:5685",
+    *("controlPlane.zoneToken.secretName=zone-token", "controlPlane.tls.kdsZoneClient.secretName=global-ca"),
+    *("dataPlane.sidecarContainer.resources.requests.cpu=10m", "controlPlane.resources.requests.cpu=10m"),
+)
+
+
+@pytest.mark.group("shared")
+def test_shared_cluster(cluster):
+    cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
+    cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+    install_releases(cluster)
+    apply(cluster, *application("shop", replicas=2, shutdown_seconds=5), gateway("edge"), route("shop", {"name": "edge"}, "shop"))
+    address = programmed_address(cluster, "edge")
+    cluster.wait_until("the gateway responds", lambda: http_get(address, port=80) == "shop")
+    check_endpoints_without_quorum(cluster, address)
+
+
+def install_releases(cluster):
+    chart = REPO_ROOT / "deploy/helm/torii"
+    settings = helm_settings(["mode=global", f"watchNamespaces={{{GLOBAL_NAMESPACE}}}"])
+    cluster.helm("install", "torii-global", chart, "--namespace", GLOBAL_NAMESPACE, "--create-namespace", "--wait", *settings)
+    in_global = cluster.node.pod(GLOBAL_NAMESPACE, PODS[0]).container("global")
+    cluster.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
+    for name, key, command in (("global-ca", "ca.crt", "global ca --bundle"), ("zone-token", "token", "generate zone-token --zone east")):
+        value = in_global.exec(["torii", *command.split()])
+        cluster.kubectl(["create", "secret", "generic", name, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
+    install(cluster, *ZONE_VALUES, "crds.install=false", "tenantRole.create=false")
+    cluster.wait_until("the zone is ready", lambda: all(is_pod_ready(cluster, pod) for pod in PODS))
+
+
+def check_endpoints_without_quorum(cluster, address):
+    for pod in PODS[:2]:
+        cluster.node.pod(SYSTEM_NAMESPACE, pod).simulate_node_failure()
+    survivor = cluster.node.pod(SYSTEM_NAMESPACE, PODS[2]).container("zone")
+    cluster.wait_until("the gateways use the last node", lambda: survivor.exec(["sh", "-c", "torii status || true"]).count("edge-torii") >= 2)
+    with BackgroundTraffic(address, "shop", port=80):
+        for _ in range(2):
+            old = {pod.name for pod in cluster.node.pods("default", "shop")}
+            cluster.kubectl("rollout restart deployment shop")
+            cluster.wait_until("the old pods are gone", lambda: not any(cluster.api.get(f"/api/v1/namespaces/default/pods/{name}") for name in old))
+        assert {http_get(address, port=80) for _ in range(20)} == {"shop"}
