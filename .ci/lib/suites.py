@@ -386,6 +386,7 @@ SUITES = [
     rollouts("changes", "test_changes", "good changes"),
     rollouts("faults", "not (test_gate or test_changes)", "faults and commands"),
     scenarios("nodes", "nodes", "three nodes behind a load balancer with health checks", GATEWAY_API),
+    scenarios("shared", "shared", "a global control plane and a zone in one cluster, and a zone without a quorum", GATEWAY_API),
     scenarios("faults", "faults", "a chart upgrade, an API server outage and crashes"),
     scenarios("gateways", "gateways", "Kuma's gateways, dual stack and autoscaling"),
     scenarios("ingress", "ingress", "Gateway API as an ingress", GATEWAY_API),

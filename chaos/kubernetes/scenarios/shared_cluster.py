@@ -1,11 +1,14 @@
 """A global control plane and a zone of three nodes share a cluster, and the zone follows pods without a quorum."""
 
+import json
+import time
+
 import pytest
 
 from chaos.harness.files import REPO_ROOT
-from chaos.kubernetes.chart import SHARED_NODES, SYSTEM_NAMESPACE, helm_settings, install, is_pod_ready
+from chaos.kubernetes.chart import KUMA_API, SHARED_NODES, SYSTEM_NAMESPACE, helm_settings, install, is_pod_ready
 from chaos.kubernetes.clients import BackgroundTraffic, http_get
-from chaos.kubernetes.gateway_api import application, apply, download, gateway, programmed_address, route
+from chaos.kubernetes.gateway_api import application, apply, download, gateway, programmed_address, resource, route
 from chaos.kubernetes.zones import PODS
 
 GLOBAL_NAMESPACE = "torii-global"
@@ -25,27 +28,50 @@ def test_shared_cluster(cluster):
     apply(cluster, *application("shop", replicas=2, shutdown_seconds=5), gateway("edge"), route("shop", {"name": "edge"}, "shop"))
     address = programmed_address(cluster, "edge")
     cluster.wait_until("the gateway responds", lambda: http_get(address, port=80) == "shop")
+    check_statuses_settle(cluster)
     check_endpoints_without_quorum(cluster, address)
 
 
 def install_releases(cluster):
     chart = REPO_ROOT / "deploy/helm/torii"
-    settings = helm_settings(["mode=global", f"watchNamespaces={{{GLOBAL_NAMESPACE}}}"])
+    settings = helm_settings(["mode=global", "sharedCluster=true"])
     cluster.helm("install", "torii-global", chart, "--namespace", GLOBAL_NAMESPACE, "--create-namespace", "--wait", *settings)
     in_global = cluster.node.pod(GLOBAL_NAMESPACE, PODS[0]).container("global")
     cluster.kubectl(f"create namespace {SYSTEM_NAMESPACE}")
     for name, key, command in (("global-ca", "ca.crt", "global ca --bundle"), ("zone-token", "token", "generate zone-token --zone east")):
         value = in_global.exec(["torii", *command.split()])
         cluster.kubectl(["create", "secret", "generic", name, "-n", SYSTEM_NAMESPACE, f"--from-literal={key}={value}"])
-    install(cluster, *ZONE_VALUES, "crds.install=false", "tenantRole.create=false")
+    with pytest.raises(AssertionError, match="Set sharedCluster=true"):
+        install(cluster, *ZONE_VALUES)
+    install(cluster, *ZONE_VALUES, "sharedCluster=true")
     cluster.wait_until("the zone is ready", lambda: all(is_pod_ready(cluster, pod) for pod in PODS))
+
+
+def check_statuses_settle(cluster):
+    policy = resource("torii.io/v1alpha1", "AuthorizationPolicy", "all", {"sourceIPs": {"allow": ["0.0.0.0/0"]}})
+    policy["spec"]["targetRefs"] = [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "shop"}]
+    apply(cluster, policy, resource("kuma.io/v1alpha1", "Mesh", "other", {}))
+    paths = "/apis/torii.io/v1alpha1/namespaces/default/authorizationpolicies/all", f"{KUMA_API}/meshes/other"
+    conditions = lambda: cluster.api.get(paths[0])["status"]["ancestors"][0]["conditions"]
+    cluster.wait_until("the policy is served", lambda: {condition["status"] for condition in conditions()} == {"True"})
+    cluster.wait_until("the mesh is accepted", lambda: cluster.condition(paths[1], "Accepted")[0] == "True")
+    versions = lambda: tuple(cluster.api.get(path)["metadata"]["resourceVersion"] for path in paths)
+    seen = set()
+    # That nothing more is written has no event.
+    for _ in range(50):
+        seen.add(versions())
+        time.sleep(0.2)
+    assert len(seen) <= 3, seen
+    status = cluster.node.pod(GLOBAL_NAMESPACE, PODS[0]).container("global").exec(["sh", "-c", "torii status || true"])
+    assert "east" in status and "TargetNotFound" not in status and "AuthorizationPolicy" not in status, status
 
 
 def check_endpoints_without_quorum(cluster, address):
     for pod in PODS[:2]:
         cluster.node.pod(SYSTEM_NAMESPACE, pod).simulate_node_failure()
     survivor = cluster.node.pod(SYSTEM_NAMESPACE, PODS[2]).container("zone")
-    cluster.wait_until("the gateways use the last node", lambda: survivor.exec(["sh", "-c", "torii status || true"]).count("edge-torii") >= 2)
+    proxies = lambda: json.loads(survivor.exec(["sh", "-c", "torii status -o json || true"]) or "{}")["zones"][0]["proxies"]
+    cluster.wait_until("the gateways use the last node", lambda: [proxy["state"].lower() for proxy in proxies()] == ["acknowledged"] * 2)
     with BackgroundTraffic(address, "shop", port=80):
         for _ in range(2):
             old = {pod.name for pod in cluster.node.pods("default", "shop")}

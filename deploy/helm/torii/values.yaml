@@ -23,6 +23,10 @@ imagePullSecrets: []
 # namespaces. The namespaces must exist.
 watchNamespaces: []
 
+# Set it on both releases if a global control plane and one of its zones run in the same cluster. Each object then goes
+# to one of them, as in `standalone` mode, and the first release keeps the CRDs and the tenant role.
+sharedCluster: false
+
 dataPlane:
   # Data plane image, which adds Envoy to the control plane image. Used by gateways, sidecars, zone ingress and zone
   # egress.

@@ -23,6 +23,15 @@ pub(crate) struct KubeFlags {
     #[arg(long, env = "TORII_KUBE_ZONE_CONTEXT", value_name = "FILE")]
     pub(crate) zone_context: Option<PathBuf>,
 
+    /// Another release runs the zone of this global control plane in the same cluster, or the other way
+    /// around. Each object then goes to one of the two, as with --zone-context
+    #[arg(
+        long,
+        env = "TORII_KUBE_SHARED_CLUSTER",
+        conflicts_with = "zone_context"
+    )]
+    pub(crate) shared_cluster: bool,
+
     /// URL of the zone's xDS port as seen from proxies, e.g. `https://torii-zone.torii-system:5678`
     #[arg(
         long,

@@ -23,12 +23,15 @@ const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct ControlPlaneClients {
     pub(crate) primary: ConnectedControlPlane,
     pub(crate) zone: Option<ConnectedControlPlane>,
+    /// Whether another release runs the cluster's other control plane.
+    has_other_release: bool,
 }
 
 impl ControlPlaneClients {
     /// Waits until all configured control planes respond.
     pub(crate) async fn connect(flags: &KubeFlags) -> Self {
         Self {
+            has_other_release: flags.shared_cluster,
             primary: connect_with_retry(&flags.control_plane_context).await,
             zone: match &flags.zone_context {
                 Some(context) => Some(connect_with_retry(context).await),
@@ -46,22 +49,22 @@ impl ControlPlaneClients {
             .or_else(|| Some(&self.primary).filter(is_zone))
     }
 
+    /// Returns whether the cluster writes to both a global control plane and a zone.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.has_other_release || self.zone.is_some()
+    }
+
     /// Returns each control plane with the kinds to sync to it. For example, a global control plane
-    /// rejects Dataplanes, so they go to the colocated zone.
+    /// rejects Dataplanes, so they go to the zone of its cluster.
     pub(crate) fn sync_targets(&self) -> Vec<(&ConnectedControlPlane, Vec<&'static Descriptor>)> {
-        let zone = self.zone.as_ref().map(|zone| (zone, zone.mode()));
-        let mode = self.primary.mode();
-        let goes_to_zone = |kind: &&Descriptor| {
-            let colocated = zone.as_ref().map(|(_, mode)| mode);
-            resource_sync::target_mode(kind, &mode, colocated) != &mode
-        };
-        let (zone_kinds, primary_kinds): (Vec<_>, Vec<_>) =
-            resource_sync::kinds().partition(goes_to_zone);
-        let colocated = zone.as_ref().map(|(zone, _)| (*zone, zone_kinds));
-        [(&self.primary, primary_kinds)]
-            .into_iter()
-            .chain(colocated)
-            .collect()
+        let mut targets = Vec::new();
+        for target in std::iter::once(&self.primary).chain(&self.zone) {
+            let mode = target.mode();
+            let kinds = resource_sync::kinds()
+                .filter(|kind| !self.is_shared() || resource_sync::belongs_to(kind, &mode));
+            targets.push((target, kinds.collect()));
+        }
+        targets
     }
 
     /// Monitors the connections and returns the reason when they must be reopened. Reconnecting

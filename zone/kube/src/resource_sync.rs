@@ -13,7 +13,7 @@ mod served_condition;
 mod state;
 mod tls_secrets;
 
-pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};
+pub(crate) use controller::{CONTROLLER, ResourceSyncContext, belongs_to, kinds, start};
 pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
 use object_kind::api_resource;
 pub(crate) use state::{ApplyResult, StoredResource, SyncState};

@@ -188,6 +188,7 @@ impl Replica {
         let validator = AdmissionValidator {
             mode: clients.primary.mode(),
             colocated_zone: clients.zone.as_ref().map(|zone| zone.mode()),
+            has_other_release: self.flags.shared_cluster,
             runs_gateways: clients.zone().is_some(),
             scope: self.scope.clone(),
             control_planes: self.control_planes.clone(),

@@ -210,3 +210,11 @@ true
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Not empty if a cluster-scoped object belongs to another release. Takes the context, and its API version, kind and name. */}}
+{{- define "torii.isOfOtherRelease" -}}
+{{- $release := (first .).Release -}}
+{{- $annotations := dig "metadata" "annotations" dict (lookup (index . 1) (index . 2) "" (index . 3) | default dict) -}}
+{{- $owner := printf "%s/%s" (get $annotations "meta.helm.sh/release-namespace") (get $annotations "meta.helm.sh/release-name") -}}
+{{- if not (has $owner (list "/" (printf "%s/%s" $release.Namespace $release.Name))) }}true{{ end -}}
+{{- end }}

@@ -268,6 +268,9 @@ spec:
             {{- with .Values.watchNamespaces }}
             - --watch-namespaces={{ join "," . }}
             {{- end }}
+            {{- if .Values.sharedCluster }}
+            - --shared-cluster
+            {{- end }}
             - --webhook-service={{ include "torii.webhookService" . }}
             - --webhook-configuration={{ $name }}-{{ .Release.Namespace }}
             - "--diagnostics-address={{ $listenHost }}:5690"

@@ -1,6 +1,7 @@
 {{- /* The keys are missing after `helm upgrade --reuse-values` from an older chart. */}}
 {{- $role := .Values.tenantRole | default dict }}
-{{- if dig "create" true $role }}
+{{- $isShared := and .Values.sharedCluster (include "torii.isOfOtherRelease" (list . "rbac.authorization.k8s.io/v1" "ClusterRole" (print (include "torii.name" .) "-tenant"))) }}
+{{- if and (dig "create" true $role) (not $isShared) }}
 # Bind this role with a RoleBinding in each team's namespace. It has no access to the status of any object.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

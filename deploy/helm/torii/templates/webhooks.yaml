@@ -2,6 +2,25 @@
 {{- $watched := include "torii.watchedNamespaces" . | fromJsonArray }}
 {{- $onlyWatched := empty $watched | ternary list (list (dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" $watched)) }}
 {{- $service := dict "name" (include "torii.webhookService" .) "namespace" .Release.Namespace }}
+{{- $mode := include "torii.mode" . }}
+{{- $isShared := .Values.sharedCluster | default false | toString }}
+{{- if and .Values.sharedCluster (eq $mode "standalone") }}
+{{- fail "sharedCluster is not allowed in standalone mode, which already has a global control plane and a zone" }}
+{{- end }}
+{{- /* Each release has one of these. An upgrade is not checked, because the value reaches the releases one after the other. */}}
+{{- if and .Release.IsInstall (not $watched) }}
+{{- range (lookup "admissionregistration.k8s.io/v1" "ValidatingWebhookConfiguration" "" "").items }}
+{{- $other := .metadata.annotations | default dict }}
+{{- $otherMode := get $other "torii.io/reads-all-namespaces" }}
+{{- $where := printf "The release %s in the namespace %s" (get $other "meta.helm.sh/release-name") (get $other "meta.helm.sh/release-namespace") }}
+{{- if not $otherMode }}
+{{- else if ne (list $mode $otherMode | sortAlpha | join " ") "global zone" }}
+{{- fail (printf "%s already reads all objects in %s mode. Give both releases different watchNamespaces" $where $otherMode) }}
+{{- else if or (ne $isShared "true") (ne (get $other "torii.io/shared-cluster") "true") }}
+{{- fail (printf "%s runs a %s control plane in this cluster. Set sharedCluster=true on it with `helm upgrade --reuse-values`, and on this release" $where $otherMode) }}
+{{- end }}
+{{- end }}
+{{- end }}
 # `torii-kube` sets the caBundle of both webhook configurations.
 #
 # While the validating webhook is unavailable, objects are admitted and validation errors appear in their status.
@@ -10,6 +29,11 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: {{ $name }}-{{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
+  annotations:
+    torii.io/shared-cluster: {{ quote $isShared }}
+    {{- if not $watched }}
+    torii.io/reads-all-namespaces: {{ $mode }}
+    {{- end }}
 webhooks:
   - name: validate.torii.io
     admissionReviewVersions: [v1]

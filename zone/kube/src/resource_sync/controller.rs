@@ -143,17 +143,11 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     crds::kinds().chain([&Secret::DESCRIPTOR, &GlobalSecret::DESCRIPTOR])
 }
 
-/// Returns the mode of the control plane that a kind is written to: `primary`, unless only the
-/// colocated zone accepts the kind.
-pub(crate) fn target_mode<'a>(
-    kind: &Descriptor,
-    primary: &'a Mode,
-    colocated: Option<&'a Mode>,
-) -> &'a Mode {
-    let accepts = |mode: &Mode| kind.sync.writable_in(mode);
-    colocated
-        .filter(|zone| !accepts(primary) && accepts(zone))
-        .unwrap_or(primary)
+/// Returns whether this one of a cluster's two control planes gets a kind. The zone gets those that only it accepts.
+pub(crate) fn belongs_to(kind: &Descriptor, mode: &Mode) -> bool {
+    let is_for_zone =
+        !kind.sync.writable_in(&Mode::Global) && kind.sync.writable_in(&Mode::Zone(String::new()));
+    is_for_zone == matches!(mode, Mode::Zone(_))
 }
 
 #[cfg(test)]
@@ -166,15 +160,12 @@ mod tests {
     fn colocated_zone_receives_kinds_that_global_rejects() {
         let global = Mode::Global;
         let zone = Mode::Zone("east".to_owned());
-        let gateway = &MeshGateway::DESCRIPTOR;
-        let dataplane = &Dataplane::DESCRIPTOR;
-        assert_eq!(target_mode(gateway, &global, Some(&zone)), &global);
-        assert_eq!(target_mode(dataplane, &global, Some(&zone)), &zone);
-        assert_eq!(target_mode(dataplane, &global, None), &global);
-        assert_eq!(
-            target_mode(gateway, &zone, None),
-            &zone,
-            "the zone should receive the object and report the rejection"
-        );
+        for (kind, is_for_zone) in [
+            (&MeshGateway::DESCRIPTOR, false),
+            (&Dataplane::DESCRIPTOR, true),
+        ] {
+            assert_eq!(belongs_to(kind, &zone), is_for_zone);
+            assert_eq!(belongs_to(kind, &global), !is_for_zone);
+        }
     }
 }

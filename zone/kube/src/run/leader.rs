@@ -55,7 +55,7 @@ impl Replica {
                 readiness: WatchReadiness::default(),
                 control_plane: zone.client.clone(),
                 origin: started.origin.clone(),
-                is_shared: clients.zone.is_some(),
+                is_shared: clients.is_shared(),
                 provisioner: Some(ProvisionerLink::default()),
                 events: None,
             };
@@ -251,7 +251,7 @@ impl Replica {
                 readiness: readiness.clone(),
                 control_plane: target.client.fenced_by(leadership),
                 origin: origin.clone(),
-                is_shared: clients.zone.is_some(),
+                is_shared: clients.is_shared(),
                 provisioner: (target.mode() != Mode::Global).then(|| link.clone()),
                 events: Some(events.clone()),
             };

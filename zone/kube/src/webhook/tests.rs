@@ -10,6 +10,7 @@ fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
     let validator = AdmissionValidator {
         mode,
         colocated_zone: None,
+        has_other_release: false,
         runs_gateways: gateways,
         origin: ClusterOrigin::default(),
         scope: WatchScope::default(),

@@ -22,6 +22,8 @@ pub(crate) struct AdmissionValidator {
     /// Mode of a colocated zone, which receives the kinds that the primary control plane does not
     /// accept.
     pub(crate) colocated_zone: Option<Mode>,
+    /// Whether the webhook of another release checks what belongs to the cluster's other control plane.
+    pub(crate) has_other_release: bool,
     /// Whether gateways run in this cluster.
     pub(crate) runs_gateways: bool,
     pub(crate) origin: ClusterOrigin,
@@ -96,11 +98,12 @@ impl AdmissionValidator {
         let Some(registered) = registry::by_name(&kind.kind) else {
             return Ok(None);
         };
-        let mode = resource_sync::target_mode(
-            &registered.descriptor,
-            &self.mode,
-            self.colocated_zone.as_ref(),
-        );
+        let is_for_primary = resource_sync::belongs_to(&registered.descriptor, &self.mode);
+        let mode = match &self.colocated_zone {
+            Some(zone) if !is_for_primary => zone,
+            None if self.has_other_release && !is_for_primary => return Ok(None),
+            _ => &self.mode,
+        };
         if let Mode::Zone(zone) = mode
             && !registered.descriptor.sync.writable_in(mode)
         {
@@ -119,7 +122,7 @@ impl AdmissionValidator {
     }
 
     fn validate_instance(&self, object: Value) -> Result<(), Box<Status>> {
-        if !self.runs_gateways {
+        if !self.runs_gateways && !self.has_other_release {
             return Err(forbidden(
                 "cannot create a MeshGatewayInstance in the global control plane's cluster. Create it in the zone cluster where its pods should run",
             ));

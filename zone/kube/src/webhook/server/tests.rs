@@ -49,6 +49,7 @@ fn webhooks(cached: Option<Namespace>, live: Option<Namespace>) -> (Router, Arc<
     let validator = AdmissionValidator {
         mode: Mode::Global,
         colocated_zone: None,
+        has_other_release: false,
         runs_gateways: false,
         origin: ClusterOrigin::default(),
         scope: WatchScope::default(),
