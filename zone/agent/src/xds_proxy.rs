@@ -477,7 +477,7 @@ where
         .with_tls_config(tls_config(ca)?)
         .https_only()
         .enable_http2()
-        .wrap_connector(tcp_connector());
+        .wrap_connector(channel::tcp_connector());
     let mut connector = TimeoutConnector::new(connector);
     connector.set_connect_timeout(Some(HANDSHAKE_TIMEOUT));
     Ok(legacy::Client::builder(TokioExecutor::new())
@@ -486,15 +486,6 @@ where
         .http2_keep_alive_interval(PING_INTERVAL)
         .http2_keep_alive_timeout(PING_TIMEOUT)
         .build(connector))
-}
-
-/// Returns a TCP connector with a short connect timeout. HTTP/2 pings detect a dead connection.
-fn tcp_connector() -> HttpConnector {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    tcp.set_connect_timeout(Some(Duration::from_secs(3)));
-    tcp
 }
 
 #[cfg(test)]

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Either;
 use hyper::body::Incoming;
+use hyper_util::client::legacy::connect::HttpConnector;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -66,4 +68,17 @@ impl ProxyRequest {
             ..Node::default()
         }
     }
+}
+
+/// Returns a TCP connector with a short connect timeout, which notices the loss of a zone's host within 10 s.
+/// HTTP/2 pings take up to 30 s, in which the proxy would miss the pods that have moved.
+pub(super) fn tcp_connector() -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(Duration::from_secs(3)));
+    tcp.set_keepalive(Some(Duration::from_secs(4)));
+    tcp.set_keepalive_interval(Some(Duration::from_secs(2)));
+    tcp.set_tcp_user_timeout(Some(Duration::from_secs(10)));
+    tcp
 }
