@@ -172,6 +172,16 @@ def test_refresh_with_id_token_keeps_session(user, provider, rotates):
 
 
 @each_api
+def test_refresh_cookie_starts_session_only_on_its_host(user, provider):
+    other = "bank.example.com"
+    user.serve(user.site.route("bank", "/admin", listener="https", hostnames=[other]), routes=("admin", "bank"))
+    user.visit()
+    user.expire_access_token()
+    cookie = {"cookie": "; ".join(f"{cookie['name']}={cookie['value']}" for cookie in user.cookies())}
+    assert user.site.get(PATH, cookie, tls=True, host=other).status == 401
+    assert user.site.get(PATH, cookie, tls=True, host=user.host).status == 200
+
+
 def test_refresh_without_id_token_recovers(user, provider):
     provider.switch(refreshes_id_token=False)
     user.serve()

@@ -152,6 +152,14 @@ impl HttpPolicies {
 }
 
 impl VirtualHost {
+    /// Returns the logins of the host and of its routes, with duplicates.
+    pub fn logins(&self) -> impl Iterator<Item = &Login> {
+        let of_routes = self.routes.iter().map(|route| &route.rule.policies);
+        of_routes
+            .chain([&self.policies])
+            .filter_map(|policies| policies.login())
+    }
+
     /// Returns the callback and logout paths of the logins on this host, each with the policies that
     /// serve it before any route. Of two logins with the same path, the listener's or the first wins.
     pub fn login_paths(&self) -> BTreeMap<&str, Arc<HttpPolicies>> {

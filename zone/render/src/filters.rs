@@ -16,7 +16,6 @@ mod policies;
 pub mod rate_limit;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use torii_ir as ir;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
@@ -60,8 +59,8 @@ pub struct FilterKind {
     /// Returns the filters of this kind in a filter chain, which may be none.
     for_chain: fn(&ir::Gateway, &ir::Chain) -> Vec<HttpFilter>,
     for_host: fn(&ir::VirtualHost) -> Configs,
-    /// Also gets the policies of the route's virtual host, which the route inherits.
-    for_route: fn(&ir::Route, &Arc<ir::HttpPolicies>) -> Configs,
+    /// Also gets the route's virtual host, whose policies the route inherits.
+    for_route: fn(&ir::Route, &ir::VirtualHost) -> Configs,
     /// Whether a host's configuration also applies to the requests that match none of its routes.
     covers_unmatched_requests: bool,
     /// Whether copies of a route would each get their own state, as with a token bucket.
@@ -114,10 +113,10 @@ pub(crate) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = (String, 
 }
 
 /// Returns the filter configurations of a route, sorted by filter name.
-pub(crate) fn for_route(route: &ir::Route, inherited: &Arc<ir::HttpPolicies>) -> Configs {
+pub(crate) fn for_route(route: &ir::Route, host: &ir::VirtualHost) -> Configs {
     let mut configs: Configs = FILTERS
         .iter()
-        .flat_map(|kind| (kind.for_route)(route, inherited))
+        .flat_map(|kind| (kind.for_route)(route, host))
         .collect();
     configs.sort_by(|(left, _), (right, _)| left.cmp(right));
     configs

@@ -252,9 +252,10 @@ pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
 
 /// Returns the configurations of a virtual host.
 pub(crate) fn host_configs(host: &VirtualHost) -> Configs {
+    let policies = authentication::on_host(&host.policies, &host.domain);
     let mut configs = Configs::new();
     for filter in &FILTERS {
-        let mut config = (filter.config)(&host.policies);
+        let mut config = (filter.config)(&policies);
         if filter.name == authentication::HIDDEN_CREDENTIALS.name && host.guards.hides_login_cookies
         {
             config.get_or_insert_with(authentication::hide_login_cookies);
@@ -264,12 +265,18 @@ pub(crate) fn host_configs(host: &VirtualHost) -> Configs {
     configs
 }
 
-/// Returns the configurations that give a route `policies` in place of those that it inherits. They lack
+/// Returns the configurations that give a route of `domain` `policies` in place of those that it inherits. They lack
 /// the large values, so the route also needs [`SharedValues::mark`].
-pub(crate) fn configs(policies: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies>) -> Configs {
+pub(crate) fn configs(
+    policies: &Arc<HttpPolicies>,
+    inherited: &Arc<HttpPolicies>,
+    domain: &str,
+) -> Configs {
     if Arc::ptr_eq(policies, inherited) {
         return Vec::new();
     }
+    let policies = &*authentication::on_host(policies, domain);
+    let inherited = &*authentication::on_host(inherited, domain);
     let inline = FILTERS
         .iter()
         .filter(|filter| !shared::is_on_host(filter, policies));
@@ -285,11 +292,8 @@ pub(crate) fn configs(policies: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies
 }
 
 /// Returns [`configs`] for a callback or logout path, where the login answers before a token is checked.
-pub(crate) fn login_configs(
-    policies: &Arc<HttpPolicies>,
-    inherited: &Arc<HttpPolicies>,
-) -> Configs {
-    let mut all = configs(policies, inherited);
+pub(crate) fn login_configs(policies: &Arc<HttpPolicies>, host: &VirtualHost) -> Configs {
+    let mut all = configs(policies, &host.policies, &host.domain);
     all.retain(|(name, _)| {
         name.strip_prefix(FILTER_PREFIX) != Some(authentication::CREDENTIALS.name)
     });

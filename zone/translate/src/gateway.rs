@@ -125,7 +125,7 @@ impl Translator {
             .iter()
             .flat_map(|listener| &listener.chains)
             .any(|chain| chain.tls == ir::DownstreamTls::Mesh);
-        secrets.extend(self.needs.secrets.clone());
+        secrets.extend(self.needs.login_secrets(&self.routing.route_tables(view)));
         secrets.extend(self.routing.clusters.trust_bundles());
         for (name, bundle) in
             secrets::trust_bundles(view, needs_mesh_ca, needs_all_cas, &mut report)

@@ -221,7 +221,7 @@ pub struct Login {
     /// Name of the secret with the client secret.
     #[serde(skip)]
     pub client_secret: SecretName,
-    /// Name of the secret with the key that signs and encrypts the cookies.
+    /// Name of the key from which each host [derives](Self::cookie_key_of) the one that signs and encrypts its cookies.
     #[serde(skip)]
     pub cookie_key: SecretName,
     /// The start of the names of the cookies.
@@ -260,6 +260,14 @@ pub struct Login {
     pub forwards_access_token: bool,
     /// The verification of the ID token, which is in [`ID_TOKEN_HEADER`].
     pub id_token: JwtValidation,
+}
+
+impl Login {
+    /// Returns the name of the key for the cookies of one virtual host. Envoy binds a session to its host, but
+    /// would start one from any refresh cookie that it can decrypt.
+    pub fn cookie_key_of(&self, domain: &str) -> SecretName {
+        SecretName::new(format!("{}:{domain}", self.cookie_key.as_str()))
+    }
 }
 
 /// The accepted API keys.

@@ -415,13 +415,9 @@ fn remove_unused_login_secrets(gateway: &mut ir::Gateway) {
         if unused.is_empty() {
             return;
         }
-        let of_routes = host.routes.iter().map(|route| &route.rule.policies);
-        for login in of_routes
-            .chain([&host.policies])
-            .filter_map(|policies| policies.login())
-        {
+        for login in host.logins() {
             unused.remove(&login.client_secret);
-            unused.remove(&login.cookie_key);
+            unused.remove(&login.cookie_key_of(&host.domain));
         }
     }
     gateway.secrets.retain(|name, _| !unused.contains(name));

@@ -59,7 +59,7 @@ fn for_host(host: &ir::VirtualHost) -> Configs {
         .collect()
 }
 
-fn for_route(route: &ir::Route, _: &std::sync::Arc<ir::HttpPolicies>) -> Configs {
+fn for_route(route: &ir::Route, _: &ir::VirtualHost) -> Configs {
     let faults = route.traffic().and_then(|traffic| traffic.fault.as_ref());
     faults
         .map(|faults| (FILTER.to_owned(), wire::any(&config(faults))))

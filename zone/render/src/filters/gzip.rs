@@ -21,7 +21,7 @@ pub(super) const KIND: FilterKind = FilterKind {
     activation: Activation::Always,
     for_chain,
     for_host: |host| replaced_by(&host.policies, &ir::HttpPolicies::none()),
-    for_route: |route, inherited| replaced_by(&route.rule.policies, inherited),
+    for_route: |route, host| replaced_by(&route.rule.policies, &host.policies),
     covers_unmatched_requests: false,
     keeps_state: false,
 };

@@ -16,7 +16,7 @@ pub(super) const KIND: FilterKind = FilterKind {
     activation: Activation::Always,
     for_chain,
     for_host: slot::host_configs,
-    for_route: |route, inherited| slot::configs(&route.rule.policies, inherited),
+    for_route: |route, host| slot::configs(&route.rule.policies, &host.policies, &host.domain),
     covers_unmatched_requests: true,
     keeps_state: false,
 };

@@ -62,7 +62,7 @@ pub fn filter() -> HttpFilter {
     }
 }
 
-fn for_route(route: &ir::Route, _: &std::sync::Arc<ir::HttpPolicies>) -> Configs {
+fn for_route(route: &ir::Route, _: &ir::VirtualHost) -> Configs {
     let limit = route
         .traffic()
         .and_then(|traffic| traffic.rate_limit.as_ref());

@@ -168,8 +168,8 @@ pub(super) struct HostContext<'a> {
     pub(super) tags: &'a str,
     /// Retry policy of the virtual host. A route carries its own policy only if it differs.
     pub(super) retry: Option<&'a RetryPolicy>,
-    /// The edge policies of the virtual host. A route configures only the filters in which it differs.
-    pub(super) policies: &'a std::sync::Arc<torii_ir::HttpPolicies>,
+    /// A route configures only the filters in which its policies differ from this host's.
+    pub(super) host: &'a torii_ir::VirtualHost,
     pub(super) shared: &'a crate::slot::SharedValues,
     /// The condition that the virtual host adds.
     pub(super) method_retry: Option<retry::MethodRetry>,

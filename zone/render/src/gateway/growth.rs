@@ -41,7 +41,7 @@ fn size(table: &str, host: &ir::VirtualHost, limit: usize) -> Option<usize> {
         shared: &SharedValues::new(host),
         tags: "",
         retry: None,
-        policies: &host.policies,
+        host,
         method_retry: None,
         may_add_retries: false,
         removes_aliases: host.guards.removes_aliases,

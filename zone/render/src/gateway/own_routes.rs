@@ -35,9 +35,7 @@ pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Ite
                 status: 404,
                 ..DirectResponseAction::default()
             })),
-            typed_per_filter_config: slot::login_configs(&policies, &host.policies)
-                .into_iter()
-                .collect(),
+            typed_per_filter_config: slot::login_configs(&policies, host).into_iter().collect(),
             ..Route::default()
         });
     let health = host.health.iter().flat_map(move |endpoint| {
@@ -108,7 +106,7 @@ fn without_policies(host: &ir::VirtualHost, name: &str, path: PathSpecifier) -> 
                 .collect(),
             ..RouteMatch::default()
         }),
-        typed_per_filter_config: slot::configs(&HttpPolicies::none(), &host.policies)
+        typed_per_filter_config: slot::configs(&HttpPolicies::none(), &host.policies, &host.domain)
             .into_iter()
             .collect(),
         ..Route::default()

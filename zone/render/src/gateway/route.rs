@@ -292,7 +292,7 @@ fn write_matches(
 
 /// Encodes the per-route configuration of the HTTP filters, as `Route.typed_per_filter_config`.
 fn encode_filter_configs(route: &ir::Route, context: HostContext<'_>) -> Vec<u8> {
-    let configs = filters::for_route(route, context.policies);
+    let configs = filters::for_route(route, context.host);
     wire::encode_map(
         tag::route::TYPED_PER_FILTER_CONFIG,
         configs

@@ -118,7 +118,7 @@ impl EncodedTable {
             shared: &shared,
             tags,
             retry: retry.as_ref(),
-            policies: &host.policies,
+            host,
             method_retry,
             may_add_retries: !self.is_final || method_retry.is_some(),
             removes_aliases: host.guards.removes_aliases,

@@ -3,7 +3,9 @@
 mod alternatives;
 mod scripts;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use prost::Message as _;
 
@@ -12,7 +14,7 @@ use torii_ir::edge::{
     JwtValidation, KeyLocation, Login, Passwords,
 };
 use torii_ir::name::AGENT_CLUSTER;
-use torii_ir::{Duration, ValueMatch};
+use torii_ir::{Duration, HttpPolicies, ValueMatch};
 use torii_proto::envoy::config::core::v3::{GrpcService, HeaderValue, TypedExtensionConfig};
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::{HeaderMatcher, RouteMatch};
@@ -109,6 +111,21 @@ pub(super) const HIDDEN_CREDENTIALS: SlotFilter = SlotFilter {
         }
     })
 };
+
+/// Returns `policies` with the cookie key of the virtual host `domain` in their login.
+pub(super) fn on_host<'a>(policies: &'a HttpPolicies, domain: &str) -> Cow<'a, HttpPolicies> {
+    let mut policies = Cow::Borrowed(policies);
+    if policies.login().is_some()
+        && let Some(authentication) = &mut policies.to_mut().authentication
+    {
+        for method in &mut Arc::make_mut(authentication).methods {
+            if let AuthenticationMethod::Oidc(login) = method {
+                login.cookie_key = login.cookie_key_of(domain);
+            }
+        }
+    }
+    policies
+}
 
 /// Returns a configuration of [`HIDDEN_CREDENTIALS`] that runs its script only for requests with such cookies.
 pub(super) fn hide_login_cookies() -> Any {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use sha2::{Digest as _, Sha256};
 use torii_gateway_api::edge::{AttachedPolicy, LoginNeeds, PolicyContent, ResolvedAuthentication};
 use torii_gateway_api::{BackendTarget, BackendUse};
 use torii_index::{GatewayGroupView, Protocol};
@@ -20,7 +21,7 @@ use crate::upstream::policies::PolicySource;
 /// What the policies of one gateway need.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PolicyNeeds {
-    pub(crate) secrets: BTreeMap<SecretName, Arc<ir::Secret>>,
+    secrets: BTreeMap<SecretName, Arc<ir::Secret>>,
     pub(crate) agent_users: BTreeSet<Source>,
     /// The cluster of each authorization service, with a policy that calls it.
     pub(crate) services: BTreeSet<(Arc<str>, Source)>,
@@ -40,6 +41,41 @@ pub(super) fn service_cluster(backend: &BackendTarget, is_kuma: bool) -> Arc<str
 }
 
 impl PolicyNeeds {
+    /// Returns the secrets of the logins in `tables`. Each virtual host has its own key for cookies.
+    pub(crate) fn login_secrets(
+        &self,
+        tables: &BTreeMap<Arc<str>, Arc<ir::RouteTable>>,
+    ) -> BTreeMap<SecretName, Arc<ir::Secret>> {
+        let mut secrets = BTreeMap::new();
+        if self.secrets.is_empty() {
+            return secrets;
+        }
+        for host in tables.values().flat_map(|table| table.all_hosts()) {
+            let logins: BTreeMap<_, _> = host
+                .logins()
+                .map(|login| (&login.cookie_key, login))
+                .collect();
+            for login in logins.into_values() {
+                if let Some(client) = self.secrets.get(&login.client_secret) {
+                    secrets.insert(login.client_secret.clone(), client.clone());
+                }
+                if let Some(shared) = self.secrets.get(&login.cookie_key)
+                    && let ir::SecretContent::Generic(key) = &shared.content
+                {
+                    // The key has a fixed length and comes last, so one host's result gives no other's.
+                    let digest = Sha256::digest(format!("{} {}", host.domain, key.expose()));
+                    let text: Vec<_> = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+                    let secret = ir::Secret {
+                        source: shared.source.clone(),
+                        content: ir::SecretContent::Generic(SecretString::new(text.concat())),
+                    };
+                    secrets.insert(login.cookie_key_of(&host.domain), Arc::new(secret));
+                }
+            }
+        }
+        secrets
+    }
+
     /// Replaces the needs with those of `policies`, and updates their `clusters`.
     pub(crate) fn update(
         &mut self,
