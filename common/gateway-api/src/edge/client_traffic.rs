@@ -146,9 +146,7 @@ impl PolicyReader<'_, '_> {
             route_defaults: self.route_defaults(&timeouts, spec.retry).map(Arc::new),
             access_log: spec.access_log.and_then(|log| self.access_log(&log)),
             tracing: spec.tracing.and_then(|tracing| self.tracing(&tracing)),
-            metrics_port: spec
-                .metrics_port
-                .map(|port| Arc::new((self.source.resource.field("spec.metricsPort"), port))),
+            metrics_port: spec.metrics_port.and_then(|port| self.metrics_port(port)),
             ..ir::ClientSettings::default()
         };
         Ok(ResolvedClientTraffic {
@@ -210,6 +208,16 @@ impl PolicyReader<'_, '_> {
             self.warnings.push(warning);
         }
         false
+    }
+
+    fn metrics_port(&mut self, port: u32) -> Option<Arc<(torii_ir::Source, u32)>> {
+        if !self.may_export() {
+            return None;
+        }
+        Some(Arc::new((
+            self.source.resource.field("spec.metricsPort"),
+            port,
+        )))
     }
 
     fn tracing(&mut self, tracing: &spec::GatewayTracing) -> Option<Arc<ir::ClientTracing>> {

@@ -22,7 +22,9 @@ const FILE_REASON: &str =
     "is a file on the proxy's host, which a tenant may not write: use /dev/stdout";
 const ADDRESS_REASON: &str = "can be any server that the proxy's host reaches: a tenant may name only a Service of its namespace, as NAME.NAMESPACE.svc, or a backendRef";
 
-/// Returns the fields that name a log file, or a collector outside the resource's namespace. Only an
+const PORT_REASON: &str = "opens a port on the proxy's host, where it could take the connections of another gateway: only an administrator may choose it";
+
+/// Returns the fields that name a log file, a port on a shared host, or a collector outside the resource's namespace. Only an
 /// administrator may write those. A spec that cannot be decoded has none.
 pub fn log_files(resource: &Resource) -> Violations {
     if !KINDS.contains(&resource.key.kind.as_str()) {
@@ -31,6 +33,18 @@ pub fn log_files(resource: &Resource) -> Violations {
     let document = universal::to_json(resource).unwrap_or_default();
     let namespace = resource.label(label::NAMESPACE);
     check_root(|checker| {
+        // A pod has an address of its own.
+        if resource.label(label::CLUSTER).is_none() {
+            let spec = &document["spec"];
+            checker.reject_if(
+                !spec["metricsPort"].is_null(),
+                "spec.metricsPort",
+                PORT_REASON,
+            );
+            let mut backends = spec["default"]["backends"].as_array().into_iter().flatten();
+            let has_port = backends.any(|backend| !backend["prometheus"].is_null());
+            checker.reject_if(has_port, "spec.default.backends", PORT_REASON);
+        }
         for part in ["spec", "conf", "logging", "tracing"] {
             check(&document[part], part, namespace, &mut checker.at(part));
         }

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_gateway_api::ListenerProtocol;
+use torii_gateway_api::edge::PolicyContent;
 use torii_resource::ResourceKey;
 
 use crate::index::Index;
@@ -121,8 +122,20 @@ impl GatewayGroup {
             .one_per_port()
             .filter(|listener| listener.protocol != ListenerProtocol::Udp);
         let failover = gateway.failover.iter().filter(|policy| policy.receives());
+        let metrics = gateway
+            .listeners
+            .one_per_port()
+            .take(1)
+            .flat_map(|listener| listener.policies.iter())
+            .filter_map(|attached| match &attached.policy.content {
+                Ok(PolicyContent::ClientTraffic(traffic)) => {
+                    Some(traffic.settings.metrics_port.as_ref()?.1)
+                }
+                _ => None,
+            });
         let ports = listeners
             .map(|listener| listener.port)
+            .chain(metrics)
             .chain(failover.map(|failover| failover.port));
         Some((&gateway.meta.key, ports.collect()))
     }

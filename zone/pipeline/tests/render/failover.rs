@@ -471,6 +471,16 @@ fn two_gateways_on_one_host_with_same_failover_port_conflict() {
 }
 
 #[test]
+fn metrics_port_conflicts_with_listener_of_other_gateway_on_host() {
+    let mut zone = Zone::new();
+    let second = gateway("{name: http, port: 8081, protocol: HTTP}");
+    zone.put(&second.replace("edge", "other").replace("gw", "second"));
+    let spec = "targetRefs: [{kind: Gateway, name: other}], metricsPort: 8080";
+    zone.put(&global("ClientTrafficPolicy", "metrics", spec));
+    assert_eq!(zone.index.port_conflicts(|_| true)[0].port, 8080);
+}
+
+#[test]
 fn health_endpoint_checks_responses_only_while_another_zone_is_healthy() {
     let mut zone = Zone::new();
     let spec = "parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}]}]";
