@@ -95,7 +95,7 @@ def test_backend_policy_ejects_limits_and_injects_faults(site, start_server):
     one = [host(good.server_port)]
     routes = route(pool=[*one, host(bad.server_port)], limited=one, faulty=one)
     settings = {
-        "pool": {"outlierDetection": {"consecutiveErrors": 2, "ejectionTime": "5m"}},
+        "pool": {"outlierDetection": {"consecutiveErrors": 2, "ejectionTime": "5m"}, "healthCheck": {"interval": "500ms"}},
         "limited": {"limits": {"maxRequestsPerSecond": 2}},
         "faulty": {"faultInjection": {"status": 418}},
     }
@@ -103,6 +103,10 @@ def test_backend_policy_ejects_limits_and_injects_faults(site, start_server):
         rule["name"] = name
     site.serve(routes, *(policy("BackendTrafficPolicy", name, {**site.on_route("app"), "sectionName": name}, **spec) for name, spec in settings.items()))
     assert [site.status("/pool") for _ in range(60)].count(503) == 2
+    ejected = time.monotonic()
+    # A passed check must not end the ejection, and that has no event.
+    while time.monotonic() - ejected < 2:
+        assert site.status("/pool") == 200
     assert site.status("/limited") == 200
     wait_until(lambda: 429 in {site.status("/limited") for _ in range(10)})
     assert site.status("/faulty") == 418

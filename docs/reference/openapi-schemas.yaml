@@ -8807,6 +8807,15 @@ components:
                   - "null"
                   minimum: 0
                   description: Requests that the backend is working on. Further ones get 503.
+                maxRequestsPerSecond:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    Requests in a second, for each hostname and match of a rule. Further ones get
+                    429. Only for routes and rules. A RateLimitPolicy counts for each client, and
+                    across proxies.
               description: What one proxy may send to one backend at a time.
             loadBalancer:
               type:
@@ -8817,6 +8826,58 @@ components:
               - RoundRobin
               - null
               description: "`LeastRequest` (the default for HTTP) or `RoundRobin`."
+            outlierDetection:
+              type:
+              - object
+              - "null"
+              properties:
+                consecutiveErrors:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    The number of 5xx responses or failed connections in a row, from 1 to 1,000.
+                    Defaults to 5.
+                ejectionTime:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    The time of the first ejection, from 1s to 5m. Defaults to 5s. Further ones are
+                    longer, up to 30s or this time.
+              description: >-
+                Also avoids the endpoints that answer with server errors. Any client that can
+                provoke those can then get healthy endpoints ejected, so prefer `healthCheck`.
+            faultInjection:
+              type:
+              - object
+              - "null"
+              properties:
+                delay:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Holds a request back for this time, from 1ms to 5m.
+                status:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: Answers with this status, from 400 to 599, in place of the backend.
+                percent:
+                  type:
+                  - integer
+                  - string
+                  - "null"
+                  description: >-
+                    The share of requests for each fault, from 0 to 100 (the default). Write a
+                    fraction as a string.
+              description: >-
+                Delays or fails requests on purpose, to test their clients. Only for routes and
+                rules.
           description: >-
             Sets how a Gateway connects to backends, checks them and chooses among their
             endpoints.
@@ -9971,6 +10032,14 @@ components:
                     The share of requests that start a trace, from 0 to 100. Write a fraction as a
                     string. Defaults to 100.
               description: Sends a span for each HTTP request to an OpenTelemetry collector.
+            metricsPort:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: >-
+                Serves Envoy's statistics for Prometheus at `/metrics` on this port of each
+                proxy, without authentication. Only for whole Gateways.
           description: >-
             Sets how a gateway treats the connections and requests of clients. A change can
             drain the affected connections.

@@ -89,6 +89,9 @@ pub struct Detectors {
     /// Whether `max_ejection_percent` holds even if it allows no ejection at all.
     #[serde(skip_serializing_if = "is_default")]
     pub strict_ejection_limit: bool,
+    /// Whether an ejection lasts its time even if the endpoint passes a health check.
+    #[serde(skip_serializing_if = "is_default")]
+    pub outlasts_checks: bool,
     /// Any 5xx response.
     pub total_errors: Option<Detector>,
     /// 502, 503 and 504 responses.

@@ -121,7 +121,7 @@ pub struct BackendLimits {
     /// Requests that the backend is working on. Further ones get 503.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<u32>,
-    /// Requests in a second, for each match of a rule. Further ones get 429. Only for routes and rules. A
+    /// Requests in a second, for each hostname and match of a rule. Further ones get 429. Only for routes and rules. A
     /// RateLimitPolicy counts for each client, and across proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests_per_second: Option<u32>,

@@ -1621,6 +1621,24 @@ spec:
               Sets how a Gateway connects to backends, checks them and chooses among their
               endpoints.
             properties:
+              faultInjection:
+                description: >-
+                  Delays or fails requests on purpose, to test their clients. Only for routes and
+                  rules.
+                properties:
+                  delay:
+                    description: Holds a request back for this time, from 1ms to 5m.
+                    type: string
+                  percent:
+                    description: >-
+                      The share of requests for each fault, from 0 to 100 (the default). Write a
+                      fraction as a string.
+                    x-kubernetes-int-or-string: true
+                  status:
+                    description: Answers with this status, from 400 to 599, in place of the backend.
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               healthCheck:
                 description: "Sends no requests to the endpoints that fail this check, while others pass it. With `healthCheck: {}`, an endpoint only has to accept connections."
                 properties:
@@ -1672,6 +1690,12 @@ spec:
                   maxRequests:
                     description: Requests that the backend is working on. Further ones get 503.
                     type: integer
+                  maxRequestsPerSecond:
+                    description: >-
+                      Requests in a second, for each hostname and match of a rule. Further ones get
+                      429. Only for routes and rules. A RateLimitPolicy counts for each client, and
+                      across proxies.
+                    type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               loadBalancer:
@@ -1680,6 +1704,23 @@ spec:
                 - LeastRequest
                 - RoundRobin
                 type: string
+              outlierDetection:
+                description: >-
+                  Also avoids the endpoints that answer with server errors. Any client that can
+                  provoke those can then get healthy endpoints ejected, so prefer `healthCheck`.
+                properties:
+                  consecutiveErrors:
+                    description: >-
+                      The number of 5xx responses or failed connections in a row, from 1 to 1,000.
+                      Defaults to 5.
+                    type: integer
+                  ejectionTime:
+                    description: >-
+                      The time of the first ejection, from 1s to 5m. Defaults to 5s. Further ones are
+                      longer, up to 30s or this time.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               targetRefs:
                 description: >-
                   Whole Gateways, or routes or rules for their Services and Hosts. May be empty
@@ -2473,6 +2514,11 @@ spec:
               mergeSlashes:
                 description: "Whether `//` in a path becomes `/`. Defaults to false on a Gateway, and to true on a MeshGateway or with `escapedSlashes: Redirect`."
                 type: boolean
+              metricsPort:
+                description: >-
+                  Serves Envoy's statistics for Prometheus at `/metrics` on this port of each
+                  proxy, without authentication. Only for whole Gateways.
+                type: integer
               retry:
                 description: The retries of the rules that have no `retry`.
                 properties:

@@ -88,6 +88,9 @@ fn from_detectors(detectors: ir::Detectors) -> OutlierDetection {
         always_eject_one_host: (!detectors.strict_ejection_limit)
             .then_some(BoolValue { value: true }),
         split_external_local_origin_errors: detectors.split_local_errors,
+        successful_active_health_check_uneject_host: detectors
+            .outlasts_checks
+            .then_some(BoolValue { value: false }),
         ..OutlierDetection::default()
     };
     (

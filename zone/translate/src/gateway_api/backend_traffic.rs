@@ -94,6 +94,7 @@ pub(super) fn apply(
 
 fn eject_for_errors(ejection: Ejection, outliers: &mut ir::OutlierDetection) {
     outliers.detection = ir::Detection::Detectors(ir::Detectors {
+        outlasts_checks: true,
         total_errors: Some(ir::Detector {
             consecutive: Some(ejection.consecutive_errors),
         }),
@@ -202,6 +203,23 @@ pub(super) fn report_mesh_services(rule: &ResolvedRule, xds_name: &str, report: 
             let cause = "does not apply to the mesh services of a route: target the Gateway, or use a Service or Host";
             report_not_applied(&policy.source, cause, xds_name, report);
         }
+    }
+}
+
+/// Reports the check or ejection of a rule whose Hosts each have their own cluster, which then has no other endpoint.
+pub(super) fn report_separate_hosts(rule: &ResolvedRule, xds_name: &str, report: &mut Diagnostics) {
+    let is_host =
+        |target: &&BackendTarget| matches!(target, BackendTarget::Service(used) if used.is_host());
+    let targets = rule.backends.iter().map(|backend| &backend.target);
+    if targets.filter(is_host).count() < 2 {
+        return;
+    }
+    let traffic = BackendTraffic::of(&rule.policies).unwrap_or_default();
+    let check = traffic.health_check.and_then(|check| check.source);
+    let ejection = traffic.ejection.and_then(|ejection| ejection.source);
+    for source in check.iter().chain(&ejection) {
+        let cause = "does not move requests between Hosts that differ in weight, filters or TLS: make them alike";
+        report_not_applied(source, cause, xds_name, report);
     }
 }
 

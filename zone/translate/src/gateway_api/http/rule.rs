@@ -81,6 +81,7 @@ pub(super) fn translate(
         };
     }
     backend_traffic::report_mesh_services(rule, context.table, report);
+    backend_traffic::report_separate_hosts(rule, context.table, report);
     let policy = traffic::translate(route, rule, &source, context, report);
     if **shared != policy {
         *shared = Arc::new(policy);

@@ -104,6 +104,7 @@ fn translate_detectors(detectors: Detectors, split_local_errors: bool) -> ir::De
     ir::Detectors {
         split_local_errors,
         strict_ejection_limit: false,
+        outlasts_checks: false,
         total_errors: detectors.total_errors.map(consecutive),
         gateway_errors: detectors.gateway_errors.map(consecutive),
         local_errors: detectors.local_errors.map(consecutive),

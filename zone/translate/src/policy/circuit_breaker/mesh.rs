@@ -47,6 +47,7 @@ fn outlier_detection(outliers: &MeshOutlierDetection) -> ir::OutlierDetection {
     let detectors = ir::Detectors {
         split_local_errors: outliers.split_external_and_local_errors,
         strict_ejection_limit: true,
+        outlasts_checks: false,
         total_errors: detectors.total_failures.map(consecutive),
         gateway_errors: detectors.gateway_failures.map(consecutive),
         local_errors: detectors.local_origin_failures.map(consecutive),
