@@ -15,7 +15,7 @@ fn is_target_ref(source: &Source) -> bool {
     source.field.starts_with("spec.")
 }
 
-/// Returns one line per ClientTrafficPolicy or item of a targetRef policy, with the fields of it that apply.
+/// Returns one line per edge policy or item of a targetRef policy, with the fields of it that apply.
 pub(crate) fn set_by(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>]) -> Vec<String> {
     let timeouts = [&traffic.request_timeout, &traffic.stream_idle_timeout];
     let mut sources: Vec<&Source> = timeouts
@@ -43,7 +43,7 @@ pub(crate) fn set_by(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>])
     let mut by_item: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
     for source in sources.into_iter().filter(|source| is_target_ref(source)) {
         let separator = match source.resource.kind {
-            "ClientTrafficPolicy" => ".",
+            "BackendTrafficPolicy" | "ClientTrafficPolicy" => ".",
             _ => ".default.",
         };
         if let Some((item, field)) = source.field.split_once(separator) {
@@ -107,18 +107,29 @@ fn describe_hash(hash: &ir::RequestHash) -> String {
 
 fn describe_circuit_breaker(breaker: &ir::CircuitBreaker) -> String {
     let limits = breaker.limits;
-    let ejection = match breaker.outlier_detection.detection {
+    let outliers = breaker.outlier_detection;
+    let ejection = match outliers.detection {
         Detection::Detectors(detectors) if detectors != ir::Detectors::default() => {
-            "; outliers are ejected"
+            let errors = detectors.total_errors.and_then(|errors| errors.consecutive);
+            match errors.zip(outliers.base_ejection_time) {
+                Some((count, time)) => {
+                    format!("; {count} errors in a row eject an endpoint for {time}")
+                }
+                None => "; outliers are ejected".to_owned(),
+            }
         }
-        _ => "",
+        _ => String::new(),
+    };
+    let retries = match limits.retry_budget {
+        Some(budget) => format!(
+            "retries for {}% of those, or {}",
+            budget.percent, budget.minimum
+        ),
+        None => format!("{} retries", limits.max_retries),
     };
     format!(
-        "at most {} connections, {} requests, {} pending requests and {} retries{ejection}",
-        limits.max_connections,
-        limits.max_requests,
-        limits.max_pending_requests,
-        limits.max_retries
+        "at most {} connections, {} requests, {} pending requests and {retries}{ejection}",
+        limits.max_connections, limits.max_requests, limits.max_pending_requests
     )
 }
 
