@@ -21,6 +21,8 @@ const LIMIT_TIME: Duration = Duration::from_secs(12);
 const MIN_ATTEMPTS: u32 = 3;
 /// Number of dropped requests in a window that is an overload, if they are also 2% of all.
 const MIN_DROPPED: u32 = 5;
+/// Number of requests in a window that show that the backend drops what it can also answer.
+const MIN_REPAIRED: u32 = 2;
 /// Number of clusters at which all are forgotten. Nothing else removes those that were deleted.
 const MAX_CLUSTERS: usize = 10_000;
 /// The values below `circuit_breakers.CLUSTER.default.retry_budget` in Envoy's runtime while the budget is low.
@@ -39,6 +41,8 @@ struct Window {
     dropped: u32,
     /// The dropped requests that had at least [`MIN_ATTEMPTS`].
     repeated: u32,
+    /// The requests that a later attempt got answered.
+    repaired: u32,
     /// Whether the previous window had an overload. Few requests are then repeated.
     follows_overload: bool,
     is_overloaded: bool,
@@ -51,6 +55,7 @@ impl Window {
             requests: 0,
             dropped: 0,
             repeated: 0,
+            repaired: 0,
             follows_overload,
             is_overloaded: false,
         }
@@ -86,12 +91,20 @@ impl OverloadDetector {
         window.requests += 1;
         window.dropped += u32::from(is_dropped);
         window.repeated += u32::from(is_dropped && attempts >= MIN_ATTEMPTS);
+        window.repaired += u32::from(entry.is_answered && attempts > 1);
+        // A backend that always drops some requests and never the others is not overloaded. Any client could send those.
+        let hits_all =
+            window.repaired >= MIN_REPAIRED || window.dropped >= window.requests.div_ceil(2);
         let evidence = if window.follows_overload {
             window.dropped
         } else {
             window.repeated
         };
-        if window.is_overloaded || evidence < MIN_DROPPED || window.dropped < window.requests / 50 {
+        if window.is_overloaded
+            || !hits_all
+            || evidence < MIN_DROPPED
+            || window.dropped < window.requests / 50
+        {
             return None;
         }
         window.is_overloaded = true;
@@ -162,10 +175,11 @@ mod tests {
             (16, dropped("1"), 100, 1),
             (22, answered.clone(), 100, 0),
             (28, dropped("1"), 100, 0),
-            // One client among many has its requests dropped.
+            // Only the requests of one client are dropped, and then others too.
             (40, dropped("6"), 1, 0),
-            (41, answered, 1_000, 0),
+            (41, answered, 100, 0),
             (42, dropped("6"), 10, 0),
+            (43, "200 9,0,9,2,- via_upstream 80 web r".to_owned(), 2, 1),
         ] {
             let line = fields.replace(' ', "\t") + "\n";
             let entry = TrafficEntry::parse(&line).unwrap();
