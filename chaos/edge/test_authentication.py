@@ -139,16 +139,25 @@ def test_route_without_login_gets_none_of_its_cookies(site, token_requests, is_o
     settings = {**login["spec"]["oidc"], "issuer": "https://localhost:9443", "caRef": {"name": "ca"}}
     exempt = {"exemptRoutes": [site.on_route("open")]} if is_on_gateway else {}
     target = site.on_gateway("https") if is_on_gateway else site.on_route("app")
-    site.serve(
+    documents = [
         *(site.route("app", listener="https"), site.route("open", "/open", listener="https"), site.route("tools", "/tools", listener="other")),
-        *(client_secret, ca_bundle("ca", site.deployment.ca)),
+        ca_bundle("ca", site.deployment.ca),
         policy("AuthenticationPolicy", "login", target, oidc=settings, **exempt),
-        gateway=site.gateway({"https": ("HTTPS", 443, None), "other": ("HTTPS", 8443, None)}),
-    )
-    cookies = {"cookie": "torii-0123abcd-refresh=a; theme=dark; torii-0123abcd-id=b"}
-    assert site.get("/open", cookies, tls=True).echo["headers"]["cookie"] == "theme=dark"
-    # Browsers send cookies to all ports.
-    assert site.get("/tools", cookies, tls=True, port=8443).echo["headers"]["cookie"] == "theme=dark"
+    ]
+    gateway = site.gateway({"https": ("HTTPS", 443, None), "other": ("HTTPS", 8443, None)})
+
+    def assert_cookies_are_hidden():
+        cookies = {"cookie": "torii-0123abcd-refresh=a; theme=dark; torii-0123abcd-id=b"}
+        assert site.get("/open", cookies, tls=True).echo["headers"]["cookie"] == "theme=dark"
+        # Browsers send cookies to all ports.
+        assert site.get("/tools", cookies, tls=True, port=8443).echo["headers"]["cookie"] == "theme=dark"
+
+    site.serve(*documents, client_secret, gateway=gateway)
+    assert_cookies_are_hidden()
+    # Sessions outlast a mistake that closes their login.
+    site.try_serve(*documents, gateway=gateway)
+    wait_until(lambda: site.status("/", tls=True) >= 500)
+    assert_cookies_are_hidden()
 
 
 def test_api_keys_name_their_client_and_are_never_shown(site):

@@ -81,6 +81,9 @@ pub(crate) fn policy(
         for method in policy.methods() {
             hidden_credentials.extend(super::authentication::hidden_credentials(&method));
         }
+    } else if kind == "AuthenticationPolicy" {
+        // It may have been a login until it became invalid.
+        hidden_credentials.push(torii_ir::edge::HiddenCredential::LoginCookies);
     }
     let exemptions = match &spec {
         Ok(spec) => Exemptions::of(spec, &meta.name.namespace),

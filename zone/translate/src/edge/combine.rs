@@ -14,8 +14,9 @@ use torii_gateway_api::edge::{
     ResolvedClientTraffic, ResolvedPolicy,
 };
 use torii_ir::edge::{
-    Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule,
-    LimitKey, MAX_AUTHORIZATION_SERVICES, Protection, SessionPersistence, SharedRateLimit,
+    Authentication, AuthenticationMethod, DirectResponse, ExternalAuthorization, HiddenCredential,
+    IdentityRule, LimitKey, MAX_AUTHORIZATION_SERVICES, Protection, SessionPersistence,
+    SharedRateLimit,
 };
 use torii_ir::{
     Category, DiagnosticLocation, Diagnostics, HttpPolicies, PathRewrite, Source, Sourced,
@@ -39,7 +40,7 @@ pub(super) struct Combination {
     pub(super) session: Option<SessionPersistence>,
     /// The restrictions that cannot be enforced.
     pub(super) faults: Vec<Fault>,
-    /// The policies in effect that need a cluster, a secret or the agent.
+    /// The policies in effect that need a cluster, a secret or the agent, and a login that is closed.
     pub(super) needed: Vec<AttachedPolicy>,
     /// The policy whose other methods apply, but whose login needs TLS.
     pub(super) plaintext_login: Option<Arc<ResolvedPolicy>>,
@@ -159,6 +160,23 @@ impl Combination {
         if !result.faults.is_empty() {
             result.needed.clear();
             policies = without_credentials(&policies);
+            // Browsers keep sending the cookies of a closed login, which open it again once it is repaired.
+            let is_login = |entry: &&AttachedPolicy| {
+                entry
+                    .policy
+                    .hidden_credentials
+                    .contains(&HiddenCredential::LoginCookies)
+            };
+            let login = merged.selected.iter().copied().find(is_login);
+            if let Some(login) = login
+                && result
+                    .faults
+                    .iter()
+                    .any(|fault| matches!(fault.cause, Cause::Invalid | Cause::Pending))
+            {
+                result.needed.push(login.clone());
+                policies.hidden_credentials = vec![HiddenCredential::LoginCookies];
+            }
         }
         if policies != HttpPolicies::default() {
             result.policies = Arc::new(policies);

@@ -7,7 +7,9 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_ir::edge::{ClientSettings, DirectResponse, Guards, PathGuard, header_alias};
+use torii_ir::edge::{
+    ClientSettings, DirectResponse, Guards, HiddenCredential, PathGuard, header_alias,
+};
 use torii_ir::{self as ir, Action, PathMatch, PathRewrite, TieBreak};
 use torii_protection::overlap::{common_segments, covers_path, may_share_path};
 use torii_resource::edge::is_restriction;
@@ -64,10 +66,13 @@ pub(crate) fn for_host(
     let guards = &mut result.guards;
     // The routes that lack the listener's login have its cookies among their hidden credentials.
     guards.hides_login_cookies = host.policies.login().is_none()
-        && host
-            .routes
-            .iter()
-            .any(|route| route.rule.policies.login().is_some());
+        && host.routes.iter().any(|route| {
+            let policies = &route.rule.policies;
+            policies.login().is_some()
+                || policies
+                    .hidden_credentials
+                    .contains(&HiddenCredential::LoginCookies)
+        });
     guards.removes_aliases = rules.removes_aliases;
     if rules.removes_aliases && !protected.is_empty() {
         let conditions = host.routes.iter().flat_map(|route| &route.matcher.headers);

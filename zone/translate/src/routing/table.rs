@@ -4,8 +4,9 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_gateway_api::edge::{AttachedPolicy, PolicyContent};
+use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::GatewayGroupView;
+use torii_ir::edge::HiddenCredential;
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 
 use super::clusters::ClusterCache;
@@ -364,15 +365,13 @@ impl CachedTable {
     pub(super) fn https_listeners(&self) -> impl Iterator<Item = (u32, bool)> {
         self.listeners.values().filter_map(|listener| {
             let settings = &listener.settings;
-            let has_login =
-                listener
-                    .needed_policies()
-                    .any(|attached| match &attached.policy.content {
-                        Ok(PolicyContent::Authentication(Some(policy))) => {
-                            policy.check.login().is_some()
-                        }
-                        _ => false,
-                    });
+            let mut policies = listener.needed_policies();
+            let has_login = policies.any(|attached| {
+                attached
+                    .policy
+                    .hidden_credentials
+                    .contains(&HiddenCredential::LoginCookies)
+            });
             let is_https = settings.secure || settings.edge.client.trusted_proxies.is_some();
             is_https.then_some((settings.port, has_login))
         })
