@@ -41,8 +41,8 @@ pub struct BackendTraffic {
 /// The ejection of endpoints that answer with errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Ejection {
-    /// At least 1.
-    pub consecutive_errors: u32,
+    /// At least 1. `None` selects the default.
+    pub consecutive_errors: Option<u32>,
     /// Duration of the first ejection. `None` selects the default.
     pub time: Option<Duration>,
 }
@@ -116,7 +116,7 @@ impl BackendTraffic {
             healthy_threshold: check.healthy_threshold,
         });
         let ejection = spec.outlier_detection.map(|outliers| Ejection {
-            consecutive_errors: outliers.consecutive_errors.unwrap_or(5),
+            consecutive_errors: outliers.consecutive_errors,
             time: outliers.ejection_time.map(duration),
         });
         let faults = spec.fault_injection.map(|faults| {
@@ -179,7 +179,14 @@ impl BackendTraffic {
 
     /// Returns these settings, with those of a `weaker` policy in the fields that are not set.
     #[must_use]
-    pub fn or(self, weaker: Self) -> Self {
+    pub fn or(mut self, weaker: Self) -> Self {
+        if let (Some(ejection), Some(other)) = (&mut self.ejection, &weaker.ejection) {
+            let ejection = &mut ejection.value;
+            ejection.consecutive_errors = ejection
+                .consecutive_errors
+                .or(other.value.consecutive_errors);
+            ejection.time = ejection.time.or(other.value.time);
+        }
         Self {
             connect_timeout: self.connect_timeout.or(weaker.connect_timeout),
             idle_timeout: self.idle_timeout.or(weaker.idle_timeout),

@@ -69,7 +69,8 @@ const BACKEND_TRAFFIC: &[Declaration] = &[
     field("limits.maxRequests", Setting),
     field("limits.maxRequestsPerSecond", Setting),
     field("loadBalancer", Setting),
-    field("outlierDetection", Setting),
+    field("outlierDetection.consecutiveErrors", Setting),
+    field("outlierDetection.ejectionTime", Setting),
     field("faultInjection", Setting),
 ];
 

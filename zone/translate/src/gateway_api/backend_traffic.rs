@@ -18,6 +18,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// The endpoints that are compared for one request. With Envoy's 2, an endpoint of two that hangs still
 /// gets a quarter of the requests.
 const CHOICE_COUNT: u32 = 6;
+const DEFAULT_CONSECUTIVE_ERRORS: u32 = 5;
 /// The minimum lets the requests of a quiet backend wait for its restart.
 const RETRY_BUDGET: ir::RetryBudget = ir::RetryBudget {
     percent: 20,
@@ -96,7 +97,9 @@ fn eject_for_errors(ejection: Ejection, outliers: &mut ir::OutlierDetection) {
     outliers.detection = ir::Detection::Detectors(ir::Detectors {
         outlasts_checks: true,
         total_errors: Some(ir::Detector {
-            consecutive: Some(ejection.consecutive_errors),
+            consecutive: ejection
+                .consecutive_errors
+                .or(Some(DEFAULT_CONSECUTIVE_ERRORS)),
         }),
         ..ir::Detectors::default()
     });
@@ -107,8 +110,14 @@ fn eject_for_errors(ejection: Ejection, outliers: &mut ir::OutlierDetection) {
     }
 }
 
-/// Sets the values of a rule's policies that apply to its routes. They override those of Kuma's policies.
-pub(super) fn apply_to_route(rule: &ResolvedRule, route: &mut ir::TrafficPolicy) {
+/// Sets the values of a rule's policies that apply to its routes. They override those of Kuma's policies, except for a
+/// lower rate limit, which may be that of the Gateway's owner.
+pub(super) fn apply_to_route(
+    rule: &ResolvedRule,
+    route: &mut ir::TrafficPolicy,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) {
     let Some(traffic) = BackendTraffic::of(&rule.policies) else {
         return;
     };
@@ -117,13 +126,25 @@ pub(super) fn apply_to_route(rule: &ResolvedRule, route: &mut ir::TrafficPolicy)
         source: Some(source),
     }) = traffic.requests_per_second
     {
-        route.rate_limit = Some(ir::RateLimit {
-            source,
-            requests: value,
-            interval: Duration::from_millis(1_000),
-            status: None,
-            headers: Vec::new(),
-        });
+        let is_lower = |limit: &&ir::RateLimit| {
+            let (seconds, nanos) = limit.interval.seconds_and_nanos();
+            f64::from(limit.requests) < f64::from(value) * (seconds as f64 + f64::from(nanos) / 1e9)
+        };
+        if let Some(lower) = route.rate_limit.as_ref().filter(is_lower) {
+            let cause = format!(
+                "is not applied, because {} has a lower limit: lower it, or ask that policy's owner",
+                lower.source.resource
+            );
+            report_not_applied(&source, &cause, xds_name, report);
+        } else {
+            route.rate_limit = Some(ir::RateLimit {
+                source,
+                requests: value,
+                interval: Duration::from_millis(1_000),
+                status: None,
+                headers: Vec::new(),
+            });
+        }
     }
     if let Some(Sourced {
         value: faults,

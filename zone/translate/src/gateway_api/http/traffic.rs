@@ -71,7 +71,7 @@ pub(super) fn translate(
         xds_name: context.table,
     };
     let mut traffic = route::translate(&context, report);
-    backend_traffic::apply_to_route(rule, &mut traffic);
+    backend_traffic::apply_to_route(rule, &mut traffic, context.xds_name, report);
     if let Some(policy) = policy {
         let retry = failover::retry(policy, traffic.retry.take());
         failover::check_retry(&retry, context.xds_name, report);
