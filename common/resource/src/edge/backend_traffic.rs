@@ -190,6 +190,15 @@ impl BackendTrafficPolicy {
                 checker.percentage("percent", faults.percent.as_ref());
             },
         );
+        let has_streams = self
+            .target_refs
+            .iter()
+            .any(|target| ["TCPRoute", "TLSRoute"].contains(&target.kind.as_str()));
+        checker.reject_if(
+            has_streams && self.limits.as_ref().is_some_and(|limits| limits.max_requests.is_some()),
+            "limits.maxRequests",
+            "does not apply to TCPRoutes and TLSRoutes, which have no requests: use limits.maxConnections",
+        );
         let is_for_http =
             |target: &TargetReference| ["HTTPRoute", "GRPCRoute"].contains(&target.kind.as_str());
         if !self.target_refs.iter().all(is_for_http) {

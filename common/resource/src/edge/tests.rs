@@ -96,6 +96,7 @@ ACMECertificate spec.dns01.rfc2136.server {dnsNames: [a.example], secretName: a,
 ACMECertificate spec.dns01.webhook.url {dnsNames: [a.example], secretName: a, acceptTerms: true, dns01: {webhook: {url: 'http://a.example', secretRef: {name: a}}}}
 ACMECertificate spec.routeHostnames[0] {dnsNames: [a.example], secretName: a, acceptTerms: true, routeHostnames: ['a.*']}
 ACMECertificate spec.routeHostnames {dnsNames: [a.example], secretName: a, acceptTerms: true, routeHostnames: ['*'], mesh: default}
+BackendTrafficPolicy spec.limits.maxRequests {targetRefs: [{kind: TCPRoute, name: a}], limits: {maxRequests: 1}}
 ACMECertificate spec.acceptTerms {dnsNames: [a.example], secretName: a}";
 
 fn admit(kind: &str, spec: &str) -> Result<(), Violations> {
