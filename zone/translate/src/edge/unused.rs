@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use torii_gateway_api::edge::AttachedPolicy;
-use torii_ir::{Action, Diagnostics, Source};
-
-use super::report_not_applied;
+use torii_ir::{Action, Category, DiagnosticLocation, Diagnostics, Source};
+use torii_status_proto::status::v1::Severity;
 
 /// Whether each such policy has a rule that does not answer itself.
 #[derive(Default)]
@@ -29,7 +28,16 @@ impl ForwardingPolicies {
         for (policy, is_used) in self.0 {
             if !is_used {
                 let cause = "does not apply to a redirect or direct response: target rules that have backends";
-                report_not_applied(&policy, cause, table, report);
+                let location = DiagnosticLocation {
+                    xds_name: table,
+                    resource: &policy.resource.key(),
+                };
+                report.note_in(
+                    (Category::NotApplied, Severity::Error),
+                    location,
+                    &*policy.field,
+                    cause,
+                );
             }
         }
     }
