@@ -244,6 +244,7 @@ impl ClientTrafficPolicy {
             timeouts: None,
             access_log: None,
             tracing: None,
+            metrics_port: None,
             ..self
         };
         let only_targets = Self {
