@@ -182,7 +182,7 @@ def test_backend_that_drops_requests_gets_few_repeats_until_it_recovers(site, st
             assert set(pool.map(site.status, ["/app"] * count)) == {503}
         return len(server.requests) / count
 
-    assert deliveries_per_request(20) > 3
+    assert deliveries_per_request(2) == 6
     wait_until(lambda: deliveries_per_request(40) <= 1.2, 30)
     assert deliveries_per_request(200) <= 1.2
     server.fault = None

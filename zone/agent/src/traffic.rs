@@ -186,13 +186,18 @@ async fn read(
             }
             continue;
         }
+        if let Some(cluster) = text.strip_prefix("drop\t") {
+            let cluster = cluster.trim_end();
+            if overloads.record_drop(cluster, Instant::now()) {
+                let _ = overloaded.try_send(cluster.to_owned());
+            }
+            continue;
+        }
         match TrafficEntry::parse(&text) {
             Some(mut entry) => {
                 let now = Instant::now();
                 hangs.classify(&mut entry, now);
-                if let Some(cluster) = overloads.record(&entry, now) {
-                    let _ = overloaded.try_send(cluster.to_owned());
-                }
+                overloads.record_request(&entry, now);
                 counts.pending.count(&entry);
             }
             None if has_warned => {}

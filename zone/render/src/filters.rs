@@ -42,7 +42,7 @@ pub const FILTERS: &[FilterKind] = &[
     cdn_loop::KIND,
 ];
 
-const ROUTER: &str = "envoy.filters.http.router";
+pub(crate) const ROUTER: &str = "envoy.filters.http.router";
 
 /// Entries of `typed_per_filter_config`: the name of a filter and its configuration.
 pub(crate) type Configs = Vec<(String, Any)>;

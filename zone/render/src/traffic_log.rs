@@ -9,6 +9,7 @@ use std::path::Path;
 use prost::Message as _;
 
 use torii_ir::{self as ir, AccessLog, LogSink, LogValue, TrafficFormat};
+use torii_proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use torii_proto::envoy::config::accesslog::v3::{self as accesslog, access_log::ConfigType};
 use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 
@@ -17,10 +18,11 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 
 /// In microseconds. Missing unless the response was completed.
 const DURATION: &str = "%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%";
-/// The milliseconds until the client had sent the request, and until the request ended in any way.
-const WAIT: &str = "%REQUEST_DURATION%,%DURATION%";
-/// With it, the agent lowers the retry budget of an overloaded backend. A MeshGateway has no budget.
-const ATTEMPTS: &str = "%UPSTREAM_REQUEST_ATTEMPT_COUNT%";
+/// The milliseconds until the client had sent the request, and until the request ended in any way. Then the
+/// endpoint.
+const WAIT: &str = ",%REQUEST_DURATION%,%DURATION%,%UPSTREAM_REMOTE_ADDRESS%";
+/// The line for each attempt that a backend got and ended without an answer, and the response flags of one.
+const DROP: (&str, [&str; 2]) = ("drop\t%UPSTREAM_CLUSTER_RAW%", ["UC", "UR"]);
 /// A client can choose the ID on some listeners. It can have a tab but no carriage return, so it comes last.
 const REQUEST_ID: &str = "\r%REQ(X-REQUEST-ID):64%";
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
@@ -36,18 +38,10 @@ pub fn add(
     agent: &ir::AgentTelemetry,
     snapshot: &mut XdsSnapshot,
 ) {
-    let attempts = if gateway.http.is_transparent {
-        ATTEMPTS
-    } else {
-        "-"
-    };
     let (wait, id) = if agent.traffic_waits {
-        (
-            format!(",{WAIT},{attempts},%UPSTREAM_REMOTE_ADDRESS%"),
-            REQUEST_ID,
-        )
+        (WAIT, REQUEST_ID)
     } else {
-        (String::new(), "")
+        ("", "")
     };
     let http_result = format!("%RESPONSE_CODE%\t{DURATION}{wait}\t%RESPONSE_CODE_DETAILS%");
     let request = match agent.traffic_format {
@@ -74,12 +68,40 @@ pub fn add(
         let tcp = log(TCP_RESULT, "-");
         for name in [listener.name.clone(), listener.quic_name()] {
             let rendered = snapshot.get(TypeUrl::Listener, &name);
-            if let Some(logged) =
+            let Some(mut logged) =
                 rendered.and_then(|listener| access_log::with_logs(listener, &http, &tcp))
-            {
-                snapshot.upsert(TypeUrl::Listener, logged);
+            else {
+                continue;
+            };
+            // With it, the agent limits the retries to an overloaded backend. A MeshGateway has no budget.
+            if gateway.http.is_transparent && agent.traffic_waits {
+                let log = drop_log(listener, pipe);
+                logged = access_log::with_upstream_log(&logged, log).unwrap_or(logged);
             }
+            snapshot.upsert(TypeUrl::Listener, logged);
         }
+    }
+}
+
+fn drop_log(listener: &ir::Listener, pipe: &str) -> accesslog::AccessLog {
+    let (line, flags) = DROP;
+    let log = AccessLog {
+        source: listener.source.clone(),
+        sink: LogSink::File {
+            path: pipe.to_owned(),
+            format: LogValue::Text(line.to_owned()),
+            omit_empty_values: false,
+        },
+        conditions: Vec::new(),
+    };
+    let flags = accesslog::ResponseFlagFilter {
+        flags: flags.map(str::to_owned).into(),
+    };
+    accesslog::AccessLog {
+        filter: Some(accesslog::AccessLogFilter {
+            filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(flags)),
+        }),
+        ..access_log::logger(&log)
     }
 }
 

@@ -3,7 +3,7 @@
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
 //! status, duration, details, port, cluster and route. An HTTP request adds the gRPC status and, unless
 //! samples are off, the method, host and path. Envoy writes `-` for a missing value.
-//! The duration can be followed by two more times, the number of attempts and the endpoint, after commas.
+//! The duration can be followed by two more times, the endpoint and the request ID, after commas.
 
 use torii_status_proto::traffic::v1::{FailedRequest, FailureCause, Outcome, RequestSample};
 
@@ -50,8 +50,6 @@ pub(super) struct TrafficEntry<'a> {
     pub(super) is_answered: bool,
     /// For the outcome `Canceled`: how long the client waited after it had sent the whole request.
     pub(super) waited_us: Option<u64>,
-    /// How often Envoy tried to send the request. Only a Gateway logs it.
-    pub(super) attempts: Option<u32>,
     /// 0 if the client got no response, and for TCP connections.
     status: u16,
     details: &'a str,
@@ -120,8 +118,8 @@ impl<'a> TrafficEntry<'a> {
             };
             (outcome, http_failure(outcome, details))
         };
-        let mut parts = duration.splitn(5, ',');
-        let [duration, received, ended, attempts, endpoint] =
+        let mut parts = duration.splitn(4, ',');
+        let [duration, received, ended, endpoint] =
             std::array::from_fn(|_| parts.next().filter(|part| *part != "-").unwrap_or(""));
         Some(Self {
             series,
@@ -139,7 +137,6 @@ impl<'a> TrafficEntry<'a> {
                 Outcome::Canceled => waiting_time_us(received, ended),
                 _ => None,
             },
-            attempts: attempts.parse().ok(),
             status: status.parse().unwrap_or(0),
             details,
             elapsed_ms: ended.parse().unwrap_or(0),

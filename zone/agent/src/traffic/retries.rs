@@ -1,7 +1,8 @@
-//! Lowers the retry budget of a backend that keeps closing connections without an answer.
+//! Keeps the repeats of requests that a backend has read and dropped below a fifth of its requests.
 //!
-//! The budget's minimum lets 100 requests wait for a backend that restarts. Envoy also uses it for requests
-//! that a backend has read and dropped, which would multiply the load of one that is overloaded.
+//! Envoy's budget cannot: it counts the retries that are open, and its minimum must let 100 requests wait for a
+//! backend that restarts. So each request earns its cluster a part of a repeat, and a cluster that keeps dropping
+//! requests while it is in debt gets no retries.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -13,106 +14,84 @@ use torii_status_proto::traffic::v1::FailureCause;
 use super::entry::{TrafficEntry, split_series};
 use crate::EnvoyAdmin;
 
-/// The time in which requests are counted together.
-const WINDOW: Duration = Duration::from_secs(5);
-/// How long a budget stays low after the last window with an overload.
-const LIMIT_TIME: Duration = Duration::from_secs(12);
-/// Number of attempts from which repeating a request has not helped. A crash ends only one.
-const MIN_ATTEMPTS: u32 = 3;
-/// Number of dropped requests in a window that is an overload, if they are also 2% of all.
-const MIN_DROPPED: u32 = 5;
-/// Number of requests in a window that show that the backend drops what it can also answer.
-const MIN_REPAIRED: u32 = 2;
+/// The number of requests that earn one repeat, and so its price. With 5, a debt would be more than a fifth.
+const REPEAT_PRICE: i32 = 6;
+/// What a cluster starts with and can save, and what it can owe.
+const MAX_CREDIT: i32 = 10 * REPEAT_PRICE;
+const MAX_DEBT: i32 = 1_000 * REPEAT_PRICE;
+/// Time for which a debt is tolerated, because a crash drops all open requests at once. Also the time between two
+/// reports of one overload.
+const GRACE_TIME: Duration = Duration::from_secs(1);
+/// How long retries stay off after the last report.
+const LIMIT_TIME: Duration = Duration::from_secs(5);
+/// Time without a dropped request after which a cluster is forgotten.
+const MEMORY: Duration = Duration::from_secs(120);
 /// Number of clusters at which all are forgotten. Nothing else removes those that were deleted.
 const MAX_CLUSTERS: usize = 10_000;
-/// The values below `circuit_breakers.CLUSTER.default.retry_budget` in Envoy's runtime while the budget is low.
-const LOW_BUDGET: [(&str, &str); 2] = [("budget_percent", "10"), ("min_retry_concurrency", "1")];
+/// The values below `circuit_breakers.CLUSTER.default.retry_budget` in Envoy's runtime that are 0 during an overload.
+const BUDGET_VALUES: [&str; 2] = ["budget_percent", "min_retry_concurrency"];
 
-/// The recent requests of each cluster that has dropped any.
+/// The account of each cluster that has recently dropped a request.
 #[derive(Debug, Default)]
 pub(super) struct OverloadDetector {
-    clusters: HashMap<String, Window>,
+    clusters: HashMap<String, Account>,
 }
 
 #[derive(Debug)]
-struct Window {
-    start: Instant,
-    requests: u32,
-    dropped: u32,
-    /// The dropped requests that had at least [`MIN_ATTEMPTS`].
-    repeated: u32,
-    /// The requests that a later attempt got answered.
-    repaired: u32,
-    /// Whether the previous window had an overload. Few requests are then repeated.
-    follows_overload: bool,
-    is_overloaded: bool,
-}
-
-impl Window {
-    fn new(start: Instant, follows_overload: bool) -> Self {
-        Self {
-            start,
-            requests: 0,
-            dropped: 0,
-            repeated: 0,
-            repaired: 0,
-            follows_overload,
-            is_overloaded: false,
-        }
-    }
+struct Account {
+    credit: i32,
+    dropped_at: Instant,
+    /// While it is in debt: the time from which a dropped request is reported.
+    report_at: Option<Instant>,
 }
 
 impl OverloadDetector {
-    /// Records a request. Returns its cluster if that is overloaded, at most once in a window.
-    pub(super) fn record<'a>(&mut self, entry: &TrafficEntry<'a>, now: Instant) -> Option<&'a str> {
-        let attempts = entry.attempts?;
-        let is_dropped = entry.cause == Some(FailureCause::Reset);
-        if !is_dropped && self.clusters.is_empty() {
-            return None;
+    /// Records an attempt that the backend got and ended without an answer. Returns whether to stop its retries.
+    pub(super) fn record_drop(&mut self, cluster: &str, now: Instant) -> bool {
+        if self.clusters.len() >= MAX_CLUSTERS {
+            self.clusters.clear();
+        }
+        let account = self.clusters.entry(cluster.to_owned()).or_insert(Account {
+            credit: MAX_CREDIT,
+            dropped_at: now,
+            report_at: None,
+        });
+        account.dropped_at = now;
+        account.credit = (account.credit - REPEAT_PRICE).max(-MAX_DEBT);
+        if account.credit >= 0 || now < *account.report_at.get_or_insert(now + GRACE_TIME) {
+            return false;
+        }
+        account.report_at = Some(now + GRACE_TIME);
+        true
+    }
+
+    /// Records a request that has ended.
+    pub(super) fn record_request(&mut self, entry: &TrafficEntry<'_>, now: Instant) {
+        if self.clusters.is_empty() {
+            return;
         }
         let cluster = split_series(entry.series).1;
-        if is_dropped && !self.clusters.contains_key(cluster) {
-            if self.clusters.len() >= MAX_CLUSTERS {
-                self.clusters.clear();
-            }
-            self.clusters
-                .insert(cluster.to_owned(), Window::new(now, false));
-        }
-        let window = self.clusters.get_mut(cluster)?;
-        let age = now.duration_since(window.start);
-        if age >= WINDOW {
-            let follows_overload = window.is_overloaded && age < LIMIT_TIME;
-            if !is_dropped && !follows_overload {
-                self.clusters.remove(cluster);
-                return None;
-            }
-            *window = Window::new(now, follows_overload);
-        }
-        window.requests += 1;
-        window.dropped += u32::from(is_dropped);
-        window.repeated += u32::from(is_dropped && attempts >= MIN_ATTEMPTS);
-        window.repaired += u32::from(entry.is_answered && attempts > 1);
-        // A backend that always drops some requests and never the others is not overloaded. Any client could send those.
-        let hits_all =
-            window.repaired >= MIN_REPAIRED || window.dropped >= window.requests.div_ceil(2);
-        let evidence = if window.follows_overload {
-            window.dropped
-        } else {
-            window.repeated
+        let Some(account) = self.clusters.get_mut(cluster) else {
+            return;
         };
-        if window.is_overloaded
-            || !hits_all
-            || evidence < MIN_DROPPED
-            || window.dropped < window.requests / 50
-        {
-            return None;
+        // The last attempt was dropped, and not repeated.
+        let refund = if entry.cause == Some(FailureCause::Reset) {
+            REPEAT_PRICE
+        } else {
+            0
+        };
+        account.credit = (account.credit + 1 + refund).min(MAX_CREDIT);
+        // Not at 0 already, or each of the many short debts of an overload would be tolerated anew.
+        if account.credit == MAX_CREDIT {
+            account.report_at = None;
         }
-        window.is_overloaded = true;
-        Some(cluster)
+        if now.duration_since(account.dropped_at) >= MEMORY {
+            self.clusters.remove(cluster);
+        }
     }
 }
 
-/// Keeps the budget of each cluster in `overloaded` low for a while. Returns when the channel closes.
+/// Stops the retries of each cluster in `overloaded` for a while. Returns when the channel closes.
 pub(super) async fn limit_retries(admin: EnvoyAdmin, mut overloaded: mpsc::Receiver<String>) {
     let mut limited: HashMap<String, Instant> = HashMap::new();
     loop {
@@ -122,7 +101,7 @@ pub(super) async fn limit_retries(admin: EnvoyAdmin, mut overloaded: mpsc::Recei
             cluster = overloaded.recv() => {
                 let Some(cluster) = cluster else { return };
                 if !limited.contains_key(&cluster) {
-                    tracing::warn!(cluster, "the backend keeps closing connections without an answer; repeating fewer requests");
+                    tracing::warn!(cluster, "the backend keeps closing connections without an answer; repeating no requests for a while");
                 }
                 set_budget(&admin, &cluster, true).await;
                 limited.insert(cluster, Instant::now() + LIMIT_TIME);
@@ -132,7 +111,7 @@ pub(super) async fn limit_retries(admin: EnvoyAdmin, mut overloaded: mpsc::Recei
                 let ended: Vec<_> = limited.extract_if(|_, end| *end <= now).collect();
                 for (cluster, _) in ended {
                     if !set_budget(&admin, &cluster, false).await {
-                        limited.insert(cluster, now + WINDOW);
+                        limited.insert(cluster, now + LIMIT_TIME);
                     }
                 }
             }
@@ -141,10 +120,10 @@ pub(super) async fn limit_retries(admin: EnvoyAdmin, mut overloaded: mpsc::Recei
 }
 
 /// Returns whether Envoy has made the change.
-async fn set_budget(admin: &EnvoyAdmin, cluster: &str, is_low: bool) -> bool {
-    let values = LOW_BUDGET.map(|(name, value)| {
+async fn set_budget(admin: &EnvoyAdmin, cluster: &str, is_off: bool) -> bool {
+    let values = BUDGET_VALUES.map(|name| {
         let key = format!("circuit_breakers.{cluster}.default.retry_budget.{name}");
-        (key, if is_low { value } else { "" })
+        (key, if is_off { "0" } else { "" })
     });
     let result = admin.set_runtime(&values).await;
     if let Err(error) = &result {
@@ -157,35 +136,50 @@ async fn set_budget(admin: &EnvoyAdmin, cluster: &str, is_low: bool) -> bool {
 mod tests {
     use super::*;
 
-    #[test]
-    fn overload_needs_requests_that_were_dropped_again_and_again() {
-        let dropped = |attempts| {
-            format!(
-                "503 9,0,9,{attempts},- upstream_reset_before_response_started{{connection_termination}} 80 web r"
-            )
-        };
-        let answered = "200 9,0,9,1,- via_upstream 80 web r".to_owned();
+    /// Returns the deliveries for each request to a backend that drops these attempts, counted from 0.
+    fn amplification(per_second: u32, seconds: u32, is_dropped: impl Fn(u32) -> bool) -> f64 {
         let mut detector = OverloadDetector::default();
         let start = Instant::now();
-        for (second, fields, count, overloads) in [
-            // A crash, and a MeshGateway.
-            (0, dropped("1"), 100, 0),
-            (1, dropped("-"), 100, 0),
-            (10, dropped("6"), 100, 1),
-            (16, dropped("1"), 100, 1),
-            (22, answered.clone(), 100, 0),
-            (28, dropped("1"), 100, 0),
-            // Only the requests of one client are dropped, and then others too.
-            (40, dropped("6"), 1, 0),
-            (41, answered, 100, 0),
-            (42, dropped("6"), 10, 0),
-            (43, "200 9,0,9,2,- via_upstream 80 web r".to_owned(), 2, 1),
-        ] {
-            let line = fields.replace(' ', "\t") + "\n";
-            let entry = TrafficEntry::parse(&line).unwrap();
-            let now = start + Duration::from_secs(second);
-            let found = (0..count).filter_map(|_| detector.record(&entry, now));
-            assert_eq!(found.count(), overloads, "second {second}");
+        let mut limited_until = start;
+        let mut deliveries = 0;
+        for request in 0..per_second * seconds {
+            let now = start + Duration::from_secs(1) * request / per_second;
+            let mut details = "upstream_reset_before_response_started{connection_termination}";
+            for _ in 0..if now < limited_until { 1 } else { 6 } {
+                deliveries += 1;
+                if !is_dropped(deliveries - 1) {
+                    details = "via_upstream";
+                    break;
+                }
+                if detector.record_drop("web", now) {
+                    limited_until = now + LIMIT_TIME;
+                }
+            }
+            let status = if details == "via_upstream" { 200 } else { 503 };
+            let line = format!("{status}\t9\t{details}\t80\tweb\tr\n");
+            detector.record_request(&TrafficEntry::parse(&line).unwrap(), now);
         }
+        f64::from(deliveries) / f64::from(per_second * seconds)
+    }
+
+    #[test]
+    fn repeats_stay_below_fifth_of_requests() {
+        for per_second in [3, 20, 200] {
+            for dropped in [1, 3, 5, 9, 10] {
+                let ratio = amplification(per_second, 600, |attempt| attempt % 10 < dropped);
+                assert!(
+                    ratio > 1.05 && ratio <= 1.2,
+                    "{per_second}/s, {dropped} of 10: {ratio}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn crash_stops_no_retries() {
+        let mut detector = OverloadDetector::default();
+        let now = Instant::now();
+        assert!((0..500).all(|_| !detector.record_drop("web", now)));
+        assert!(detector.record_drop("web", now + GRACE_TIME));
     }
 }

@@ -19,7 +19,10 @@ use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::A
 use torii_proto::envoy::extensions::access_loggers::filters::cel::v3::ExpressionFilter;
 use torii_proto::envoy::extensions::access_loggers::grpc::v3::CommonGrpcAccessLogConfig;
 use torii_proto::envoy::extensions::access_loggers::open_telemetry::v3::OpenTelemetryAccessLogConfig;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use torii_proto::envoy::extensions::filters::http::router::v3::Router;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, HttpFilter,
+};
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
@@ -28,6 +31,7 @@ use torii_proto::envoy::opentelemetry::proto::common::v1::{
 };
 
 use crate::ecds::{rewrite_filters, with_body};
+use crate::filters;
 use crate::policy::collector;
 use crate::resource::XdsResource;
 use crate::wire::{self, tag};
@@ -129,6 +133,27 @@ pub fn with_logs(
     let existing = resource.clusters.iter().cloned();
     let all = existing.chain(clusters(http)).chain(clusters(tcp));
     Some(with_body(resource, body, &[]).with_clusters(all))
+}
+
+/// Returns a listener whose routers also log each attempt to send a request, or `None` if it has no router.
+pub(crate) fn with_upstream_log(listener: &XdsResource, log: AccessLog) -> Option<XdsResource> {
+    let router = Router {
+        upstream_log: vec![log],
+        ..Router::default()
+    };
+    let router = filters::enabled_filter(filters::ROUTER, wire::any(&router)).encode_to_vec();
+    let body = rewrite_filters(listener, |_, mut config| {
+        if config.type_url != HttpConnectionManager::type_url() {
+            return None;
+        }
+        let manager = std::mem::take(&mut config.value).into();
+        config.value = wire::rewrite_fields(&manager, &[tag::manager::HTTP_FILTERS], |filter| {
+            let name = HttpFilter::decode(filter.clone()).ok()?.name;
+            (name == filters::ROUTER).then(|| router.clone())
+        })?;
+        Some(FilterConfig::TypedConfig(config))
+    })?;
+    Some(with_body(listener, body, &[]))
 }
 
 /// Returns a listener that also writes to a file when any connection ends, even one without a filter chain.
