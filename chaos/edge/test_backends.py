@@ -79,6 +79,15 @@ def test_pool_with_tls_skips_dead_member(site, start_server):
     assert {site.get("/pool", method="POST").echo["port"] for _ in range(60)} == set(ports[:2])
 
 
+def test_tls_policy_for_misspelled_host_is_not_accepted(site, start_server):
+    port = start_server().server_port
+    site.try_serve(route(app=[host(port)]), tls_policy(port + 1), ca_bundle("backends", site.deployment.ca))
+    [problem] = wait_until(lambda: request_problems(site, "TargetNotFound"))
+    assert "the policy encrypts nothing" in problem["reason"], problem
+    site.serve(route(app=[host(port + 1)]), tls_policy(port + 1), ca_bundle("backends", site.deployment.ca))
+    wait_until(lambda: not request_problems(site, "TargetNotFound"))
+
+
 def test_health_check_avoids_member_that_answers_with_errors(site, start_server):
     good, bad = start_server(), start_server()
     check = policy("BackendTrafficPolicy", "check", site.on_route("app"), healthCheck={"path": "/healthy", "interval": "500ms"})

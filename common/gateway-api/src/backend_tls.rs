@@ -22,6 +22,8 @@ pub(crate) struct CheckedTlsPolicy {
 
     /// The other targets, each with its index. It cannot apply to them, so connections to them fail.
     unsupported: Vec<(usize, api::PolicyTarget)>,
+    /// Its status while no Gateway uses it. For a global policy, only all zones together can tell.
+    pub(crate) unused: Option<ParentStatus>,
     /// Connections to the targets fail while this is an error.
     pub(crate) tls: Result<Arc<ResolvedBackendTls>, ApiFailure>,
     unresolved: Vec<ApiFailure>,
@@ -77,6 +79,11 @@ impl CheckedTlsPolicy {
             meta: policy.meta.clone(),
             targets,
             unsupported,
+            unused: if policy.meta.is_global {
+                None
+            } else {
+                policy.spec.unused_host()
+            },
             tls,
             unresolved,
         }

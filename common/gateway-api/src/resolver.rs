@@ -386,9 +386,13 @@ impl GatewayResolver {
                 }
                 gateway_ancestor(gateway, conditions)
             });
+            let mut parents: Vec<_> = ancestors.chain(policy.unsupported_ancestor()).collect();
+            if parents.is_empty() {
+                parents.extend(policy.unused.clone());
+            }
             ObjectStatus {
                 observed_generation: policy.meta.generation,
-                parents: ancestors.chain(policy.unsupported_ancestor()).collect(),
+                parents,
                 ..ObjectStatus::default()
             }
         });

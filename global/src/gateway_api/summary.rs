@@ -14,7 +14,7 @@ use torii_api_types::status::ReportedProblem;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus,
 };
-use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
+use torii_resource::gateway_api::{self, BackendTLSPolicy, GatewayClass, ParentRef, SourceMeta};
 use torii_resource::{Interner, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
@@ -296,7 +296,10 @@ impl Summary {
                     self.is_drained(zone)
                 });
             }
-            "BackendTLSPolicy" => status.parents = ancestors(answers),
+            "BackendTLSPolicy" => {
+                status.parents = ancestors(answers);
+                status.parents.extend(unused_host(object, answers));
+            }
             _ if id.is_edge() => status = self.sum_edge(id, object, answers),
             _ if id.is_route() => status.parents = self.route_parents(id, object),
             _ => return None,
@@ -406,6 +409,19 @@ fn accept_class(resource: &Resource) -> Option<ApiCondition> {
         Some(_) => ApiCondition::new(ACCEPTED, false, "InvalidParameters", message),
         None => ApiCondition::ok(ACCEPTED),
     })
+}
+
+/// Returns the status entry of a BackendTLSPolicy for a Host, once every zone has said that no Gateway uses it.
+fn unused_host(object: &Object, answers: &[ZoneAnswer<'_, &ObjectStatus>]) -> Option<ParentStatus> {
+    let is_unused = |answer: &ZoneAnswer<'_, &ObjectStatus>| {
+        answer.freshness == Freshness::Current
+            && answer.value.is_none_or(|status| status.parents.is_empty())
+    };
+    if !answers.iter().all(is_unused) {
+        return None;
+    }
+    let policy: BackendTLSPolicy = serde_json::from_slice(&object.resource.spec).ok()?;
+    policy.unused_host()
 }
 
 /// Sums up each ancestor of a policy over the zones in which that Gateway uses the policy.

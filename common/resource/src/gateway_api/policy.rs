@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::ParentRef;
+use super::status::{ACCEPTED, ApiCondition, ParentStatus};
 use super::{
     EDGE_GROUP, HOST_KIND, HostAddress, HostBackend, ObjectRef, SourceMeta, descriptor, group_of,
 };
@@ -82,6 +84,39 @@ pub struct BackendTLSPolicy {
     pub validation: BackendValidation,
     /// Settings for other implementations. Torii defines none.
     pub options: BTreeMap<String, String>,
+}
+
+impl BackendTLSPolicy {
+    /// Returns the entry for the status of a policy that no Gateway uses, if it names a Host. Unlike a Service, a
+    /// Host exists only in routes, so a misspelled one would otherwise get plaintext unnoticed.
+    pub fn unused_host(&self) -> Option<ParentStatus> {
+        let mut targets = self.target_refs.iter().enumerate();
+        let (index, target) = targets.find(|(_, target)| target.host().is_some())?;
+        let port = target
+            .section_name
+            .as_ref()
+            .map(|port| format!(" with the port {port}"));
+        let message = format!(
+            "spec.targetRefs[{index}]: no attached route of this namespace has the Host {}{}, so the policy encrypts nothing: correct the target, or apply the route",
+            target.name,
+            port.unwrap_or_default()
+        );
+        Some(ParentStatus {
+            parent_ref: ParentRef {
+                group: Some(target.group.clone()),
+                kind: Some(target.kind.clone()),
+                name: target.name.clone(),
+                ..ParentRef::default()
+            },
+            gateway: String::new(),
+            conditions: vec![ApiCondition::new(
+                ACCEPTED,
+                false,
+                "TargetNotFound",
+                message,
+            )],
+        })
+    }
 }
 
 impl JsonKind for BackendTLSPolicy {

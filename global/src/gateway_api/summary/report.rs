@@ -76,6 +76,13 @@ impl Summary {
         for answer in &answers {
             problems.extend(zone_problems(id, object, answer));
         }
+        if &*id.kind == "BackendTLSPolicy" {
+            let status = ObjectStatus {
+                parents: Vec::from_iter(super::unused_host(object, &answers)),
+                ..ObjectStatus::default()
+            };
+            problems.extend(object_problems("", id, &status));
+        }
         let mut gateways = Vec::new();
         if is_gateway(id) {
             problems.extend(unserved_problem(object, &zones, &answers));
