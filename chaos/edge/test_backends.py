@@ -213,13 +213,21 @@ class NameServer(threading.Thread):
 
     def __init__(self):
         super().__init__(daemon=True)
-        self.addresses, self.socket = [], socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.addresses, self.queries, self.socket = [], 0, socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(("127.0.0.154", 53))
         self.start()
+
+    def stop(self):
+        self.socket.sendto(b"", self.socket.getsockname())
+        self.join()
+        self.socket.close()
 
     def run(self):
         while True:
             query, client = self.socket.recvfrom(512)
+            if not query:
+                return
+            self.queries += 1
             end = query.index(0, 12) + 5
             addresses = self.addresses if query[end - 3] == 1 else []
             header = query[:2] + struct.pack(">5H", 0x8180 if self.addresses else 0x8182, 1, len(addresses), 0, 0)
@@ -230,7 +238,9 @@ class NameServer(threading.Thread):
 @pytest.fixture
 def name_server(site):
     subprocess.run(["mount", "--bind", site.deployment.write("resolv.conf", "nameserver 127.0.0.154\n"), "/etc/resolv.conf"], check=True)
-    yield NameServer()
+    server = NameServer()
+    yield server
+    server.stop()
     subprocess.run(["umount", "/etc/resolv.conf"], check=True)
 
 
@@ -253,6 +263,19 @@ def test_addresses_outlast_change_reload_and_restart_while_dns_fails(site, start
 
     name_server.addresses = ["127.0.0.1"]
     wait_until(lambda: not request_problems(site, "BackendUnresolved"))
+
+
+def test_route_keeps_old_host_while_dns_fails_for_new_one(site, start_server, name_server):
+    old, new = start_server(), start_server()
+    site.serve(route(app=[host(old.server_port)]))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        change = pool.submit(site.serve, route(app=[host(new.server_port, "new.test")]))
+        # One lookup asks up to four times.
+        while name_server.queries < 16:
+            assert site.get("/app").echo["port"] == old.server_port
+        name_server.addresses = ["127.0.0.1"]
+        change.result()
+    assert site.get("/app").echo["port"] == new.server_port
 
 
 def test_reloads_reset_no_new_connection(site):

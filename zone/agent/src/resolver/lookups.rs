@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dns_lookup::{AddrFamily, AddrInfoHints, LookupErrorKind, SockType};
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -16,6 +16,10 @@ use crate::state_dir::StateFile;
 
 /// Time for a first lookup, after which the earlier addresses of the name are used meanwhile.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time in which the first lookup of a new name is repeated while DNS fails. The old route serves meanwhile, but
+/// Envoy takes no other change of a cluster. It is shorter than the zone's wait for a cluster.
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
+const FIRST_ANSWER_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Number of lookups at a time. Each has a thread, which a silent DNS server holds for about 10 s.
 static THREADS: Semaphore = Semaphore::const_new(512);
@@ -104,11 +108,21 @@ impl Lookups {
     }
 
     async fn repeat(self: Arc<Self>, query: Query) {
-        let mut first = std::pin::pin!(look_up(&query));
+        let is_new = !self.lock().known.contains_key(&query.hostname);
+        let deadline = Instant::now() + FIRST_ANSWER_TIMEOUT;
+        let mut first = std::pin::pin!(async {
+            loop {
+                match look_up(&query).await {
+                    Err(LookupFailure::NoAnswer) if is_new && Instant::now() < deadline => {}
+                    result => return result,
+                }
+                tokio::time::sleep(FIRST_ANSWER_RETRY_DELAY).await;
+            }
+        });
         if let Ok(result) = tokio::time::timeout(FIRST_LOOKUP_TIMEOUT, &mut first).await {
             self.record(&query, result);
         } else {
-            if self.lock().known.contains_key(&query.hostname) {
+            if !is_new {
                 self.record(&query, Err(LookupFailure::NoAnswer));
             }
             self.record(&query, first.await);
