@@ -8381,6 +8381,28 @@ components:
                           - string
                           - "null"
                           description: The mesh of the pod's sidecar, if this port is redirected to one.
+                        hints:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            forZones:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of availability zones.
+                            forNodes:
+                              type:
+                              - array
+                              - "null"
+                              items:
+                                type: string
+                              description: Names of nodes.
+                          description: >-
+                            Which clients should prefer it. Kubernetes derives that from
+                            `trafficDistribution`.
                       required:
                       - address
                       - port
@@ -8395,11 +8417,15 @@ components:
               - string
               - "null"
               description: "`ClientIP`, if the Service asks for it. This field has no effect on gateways, which bypass kube-proxy: use a MeshLoadBalancingStrategy that hashes the client's address or a cookie."
-            trafficDistribution:
+            gatewayZones:
               type:
-              - string
+              - object
               - "null"
-              description: "The preference for nearby endpoints, such as `PreferSameZone`. Topology hints are `Auto`. This field has no effect on gateways, which bypass kube-proxy and use all ready endpoints: to keep traffic in an availability zone, give each its own Gateway and Service."
+              additionalProperties:
+                type: string
+              description: >-
+                The availability zone of each node that runs a gateway. Empty unless an
+                endpoint has hints for zones.
           description: A Service and its EndpointSlices. It never leaves its zone.
       additionalProperties: false
       required:

@@ -28,9 +28,6 @@ struct ServiceSpec {
     external_name: String,
     ports: Vec<BackendPort>,
     session_affinity: Option<String>,
-    traffic_distribution: Option<String>,
-    #[serde(skip)]
-    annotations: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -65,10 +62,7 @@ impl ServiceManifests {
         let name = |name: &Value| NamespacedName::new(namespace, name.as_str().unwrap_or_default());
         match (object["apiVersion"].as_str(), object["kind"].as_str()) {
             (Some("v1"), Some("Service")) => {
-                let spec = ServiceSpec {
-                    annotations: Option::deserialize(&meta["annotations"])?.unwrap_or_default(),
-                    ..Option::deserialize(&object["spec"])?.unwrap_or_default()
-                };
+                let spec = Option::deserialize(&object["spec"])?.unwrap_or_default();
                 self.services.insert(name(&meta["name"]), spec);
             }
             (Some("discovery.k8s.io/v1"), Some("EndpointSlice")) => {
@@ -99,11 +93,7 @@ impl ServiceManifests {
                 ports: spec.ports,
                 ..BackendService::default()
             }
-            .with_preferences(
-                spec.session_affinity,
-                spec.traffic_distribution,
-                &spec.annotations,
-            );
+            .with_affinity(spec.session_affinity);
             let text =
                 json!({"type": "BackendService", "name": name.resource_name(), "spec": spec});
             let source = format!("Service {name}");
@@ -130,6 +120,8 @@ impl Slice {
                 port: port?.port?,
                 is_terminating,
                 mesh: None,
+                // They matter only for a proxy on a node.
+                hints: None,
             })
         });
         endpoints.collect()

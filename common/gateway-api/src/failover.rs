@@ -280,6 +280,7 @@ impl FailoverTable {
                 endpoints: Vec::new(),
                 hosts: Vec::new(),
                 ignored: Vec::new(),
+                gateway_zones: BTreeMap::new(),
                 is_offered: false,
                 is_retired: false,
                 failover: None,

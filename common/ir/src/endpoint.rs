@@ -1,5 +1,6 @@
 //! The endpoints of a cluster.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,6 +25,9 @@ pub struct Endpoints {
     /// Finer preferences than `preferred_zone`.
     #[serde(skip_serializing_if = "is_default")]
     pub localities: Option<Localities>,
+    /// The hosts that a proxy on each Kubernetes node prefers. A proxy on another node prefers none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub nearby: BTreeMap<String, Arc<BTreeSet<String>>>,
     /// Why there are no endpoints, if there are none.
     #[serde(skip_serializing_if = "is_default")]
     pub no_endpoints: Option<NoEndpointsReason>,

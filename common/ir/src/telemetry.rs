@@ -249,6 +249,8 @@ pub struct AgentTelemetry {
     pub admin: Option<AdminAddress>,
     /// The address of the Kubernetes node.
     pub host_ip: Option<IpAddr>,
+    /// The name of the Kubernetes node.
+    pub node_name: Option<Arc<str>>,
     /// The certificate of the metrics port.
     pub certificate: Option<CertificateFiles>,
     /// Path of the pipe from which the agent counts a gateway's requests.
@@ -273,6 +275,7 @@ impl AgentTelemetry {
     pub const ASSUMED: Self = Self {
         admin: Some(AdminAddress::Port(9901)),
         host_ip: None,
+        node_name: None,
         certificate: None,
         traffic_pipe: None,
         traffic_format: TrafficFormat::GrpcStatus,

@@ -52,7 +52,7 @@ pub use reference::{
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{
     BackendEndpoint, BackendPort, BackendService, CABundle, ConfigMapData, EndpointConditions,
-    KubernetesNamespace, OpaqueSecret, TLSSecret,
+    EndpointHints, KubernetesNamespace, OpaqueSecret, TLSSecret,
 };
 pub use torii_core::gateway_api::{
     EDGE_KINDS, KINDS, SUPPORTING_KINDS, copy_name, is_kind, is_object_kind, original_name,

@@ -63,13 +63,6 @@ pub const SERVICE_AFFINITY: IgnoredField = ignored(
     "has no effect on gateways, which bypass kube-proxy: use a MeshLoadBalancingStrategy that hashes the client's address or a cookie",
 );
 
-/// The topology preference of a Service, which gateways also report in `torii status`.
-pub const SERVICE_DISTRIBUTION: IgnoredField = ignored(
-    &["BackendService"],
-    "spec.trafficDistribution",
-    "has no effect on gateways, which bypass kube-proxy and use all ready endpoints: to keep traffic in an availability zone, give each its own Gateway and Service",
-);
-
 /// The warning for the TLS options of Gateway API, which gateways also report in `torii status`.
 pub const NO_TLS_OPTIONS: &str = "has no effect, because the only TLS options are torii.io/acme on a listener and, with it, torii.io/acme-contact and torii.io/acme-hostnames: remove the others, or change the TLS settings with a ClientTrafficPolicy";
 
@@ -115,7 +108,6 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
         },
     },
     SERVICE_AFFINITY,
-    SERVICE_DISTRIBUTION,
     ignored(&["BackendTLSPolicy"], "spec.options", NO_TLS_OPTIONS),
     ignored(
         &["GRPCRoute", "HTTPRoute"],

@@ -134,6 +134,9 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
         host_ip: text_field(metadata, &["dynamicMetadata", "HOST_IP"])
             .parse()
             .ok(),
+        node_name: Some(text_field(metadata, &["dynamicMetadata", "NODE_NAME"]))
+            .filter(|name| !name.is_empty())
+            .map(Into::into),
         certificate: files.map(|(chain, key)| CertificateFiles { chain, key }),
         traffic_pipe: path(&["dynamicMetadata", "torii.trafficPipe"]),
         traffic_format: match text_field(metadata, &["dynamicMetadata", "torii.trafficFormat"]) {

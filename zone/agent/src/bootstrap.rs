@@ -156,11 +156,14 @@ impl ProxyRequest {
     }
 
     /// Adds the environment variables that `kuma-dp` also reads: the address of the Kubernetes node,
-    /// where an OpenTelemetry collector may run, and the certificate of the metrics port.
+    /// where an OpenTelemetry collector may run, and the certificate of the metrics port. The node's
+    /// name selects the nearby endpoints of Services.
     pub(crate) fn with_telemetry_variables(mut self) -> Self {
         let variable = |name: &str| std::env::var(name).ok();
-        let node = variable("HOST_IP").map(|address| ("HOST_IP".to_owned(), address));
-        self.dynamic_metadata.extend(node);
+        for name in ["HOST_IP", "NODE_NAME"] {
+            let entry = variable(name).map(|value| (name.to_owned(), value));
+            self.dynamic_metadata.extend(entry);
+        }
         self.metrics_resources = MetricsFiles {
             cert_path: variable("KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH").unwrap_or_default(),
             key_path: variable("KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH").unwrap_or_default(),

@@ -85,6 +85,9 @@ pub(crate) fn upstream(traffic: &ir::TrafficPolicy, clusters: &[RouteCluster<'_>
                 .and_then(|endpoints| endpoints.localities.as_ref())
                 .map(describe_localities),
         );
+        if endpoints.is_some_and(|endpoints| !endpoints.nearby.is_empty()) {
+            parts.push("each proxy prefers the endpoints near its node, by the Service's trafficDistribution".to_owned());
+        }
         lines.extend(
             parts
                 .iter()

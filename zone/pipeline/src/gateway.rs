@@ -33,7 +33,9 @@ pub struct SharedResources {
     /// The ECDS filters for the gateway's rate limits.
     rate_limits: Arc<RateLimitFilters>,
     /// The clusters that depend on the trust store of each proxy's host.
-    system_verified_clusters: Clusters,
+    system_verified_clusters: ByName<ir::Cluster>,
+    /// The endpoints whose order depends on the node of each proxy.
+    hinted_endpoints: ByName<ir::Endpoints>,
     /// What was known to be rejected, and the parts of that which the group has.
     rejections: Option<Arc<Rejections>>,
     withheld: BTreeMap<Fingerprint, String>,
@@ -68,7 +70,7 @@ struct Variant {
     renderer: GatewayRenderer,
 }
 
-type Clusters = OrdMap<Arc<str>, Arc<ir::Cluster>>;
+type ByName<T> = OrdMap<Arc<str>, Arc<T>>;
 
 /// Incrementally translates and renders the shared resources of one gateway group. Unchanged
 /// resources keep their `Arc`.
@@ -132,8 +134,18 @@ impl GroupRenderer {
             }
             _ => Arc::new(RateLimitFilters::new(limits)),
         };
+        let last = self.last.as_deref();
         let shared = SharedResources {
-            system_verified_clusters: self.system_verified(&translation.gateway.clusters),
+            system_verified_clusters: select(
+                &translation.gateway.clusters,
+                last.map(|last| (&last.gateway().clusters, &last.system_verified_clusters)),
+                ir::Cluster::needs_system_ca,
+            ),
+            hinted_endpoints: select(
+                &translation.gateway.endpoints,
+                last.map(|last| (&last.gateway().endpoints, &last.hinted_endpoints)),
+                |endpoints| !endpoints.nearby.is_empty(),
+            ),
             view: view.clone(),
             snapshot: self.renderer.render(&translation.gateway),
             translation,
@@ -183,31 +195,34 @@ impl GroupRenderer {
             snapshot,
             rate_limits: complete.rate_limits.clone(),
             system_verified_clusters: complete.system_verified_clusters.clone(),
+            hinted_endpoints: complete.hinted_endpoints.clone(),
             rejections: Some(rejections.clone()),
             withheld: withheld.parts,
         })
     }
+}
 
-    /// Returns those of `clusters` that need a trust store, looking only at the changed ones.
-    fn system_verified(&self, clusters: &Clusters) -> Clusters {
-        let last = self.last.as_ref().map(|last| {
-            let before = last.translation.gateway.clusters.clone();
-            (before, last.system_verified_clusters.clone())
-        });
-        let (before, mut verified) = last.unwrap_or_default();
-        for change in before.diff(clusters) {
-            match change {
-                DiffItem::Add(name, node)
-                | DiffItem::Update {
-                    new: (name, node), ..
-                } if node.needs_system_ca() => verified.insert(name.clone(), node.clone()),
-                DiffItem::Add(name, _)
-                | DiffItem::Update { new: (name, _), .. }
-                | DiffItem::Remove(name, _) => verified.remove(name),
-            };
-        }
-        verified
+/// Returns the entries of `all` that are wanted. Given an earlier `all` and its result, it looks only at the changes.
+fn select<T: PartialEq>(
+    all: &ByName<T>,
+    last: Option<(&ByName<T>, &ByName<T>)>,
+    is_wanted: impl Fn(&T) -> bool,
+) -> ByName<T> {
+    let (before, mut selected) = last
+        .map(|(before, selected)| (before.clone(), selected.clone()))
+        .unwrap_or_default();
+    for change in before.diff(all) {
+        match change {
+            DiffItem::Add(name, node)
+            | DiffItem::Update {
+                new: (name, node), ..
+            } if is_wanted(node) => selected.insert(name.clone(), node.clone()),
+            DiffItem::Add(name, _)
+            | DiffItem::Update { new: (name, _), .. }
+            | DiffItem::Remove(name, _) => selected.remove(name),
+        };
     }
+    selected
 }
 
 /// Incrementally renders a single gateway proxy. Combines the group and per-proxy renderers for

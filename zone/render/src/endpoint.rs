@@ -3,7 +3,7 @@
 //! They are encoded field by field because endpoint metadata is a map with two keys, whose order
 //! must be deterministic (see `wire`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -40,9 +40,24 @@ pub fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
 ///
 /// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
 pub fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
+    render_preferring(cluster, endpoints, None)
+}
+
+/// Like [`render`], for a proxy that uses other hosts than the `nearby` ones only while those are unhealthy.
+pub fn render_preferring(
+    cluster: &str,
+    endpoints: &Endpoints,
+    nearby: Option<&BTreeSet<String>>,
+) -> XdsResource {
     let mut groups: BTreeMap<LocalityKey<'_>, Vec<&Endpoint>> = BTreeMap::new();
     let all = endpoints.endpoints.iter();
-    let keyed = all.map(|address| (LocalityKey::of(address, endpoints), address));
+    let keyed = all.map(|address| {
+        let mut key = LocalityKey::of(address, endpoints);
+        if nearby.is_some_and(|nearby| !nearby.contains(&address.host)) {
+            key.priority = MAX_PRIORITY.min(key.priority + 1);
+        }
+        (key, address)
+    });
     let connected = keyed
         .clone()
         .filter(|(_, address)| !address.is_disconnected());

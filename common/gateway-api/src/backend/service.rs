@@ -1,7 +1,7 @@
 //! Finds the endpoints and the TLS settings of a Service port or pool that routes use.
 
 use torii_resource::gateway_api::{self as api, BackendPort, NamespacedName};
-use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
+use torii_resource::ignored_fields::SERVICE_AFFINITY;
 
 use super::{find_port, takes_policy};
 use crate::backend_tls::TlsPolicyTable;
@@ -76,16 +76,15 @@ pub(crate) fn local_service(
     }
     endpoints.sort();
     endpoints.dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
-    let preferences = service.into_iter().flat_map(|service| {
-        [
-            (&service.spec.session_affinity, SERVICE_AFFINITY),
-            (&service.spec.traffic_distribution, SERVICE_DISTRIBUTION),
-        ]
-    });
+    let mut ignored = Vec::new();
+    if service.is_some_and(|service| service.spec.session_affinity.is_some()) {
+        ignored.push((SERVICE_AFFINITY.path, SERVICE_AFFINITY.reason));
+    }
     Some(ResolvedService {
-        ignored: preferences
-            .filter_map(|(value, field)| value.as_ref().map(|_| (field.path, field.reason)))
-            .collect(),
+        ignored,
+        gateway_zones: service
+            .map(|service| service.spec.gateway_zones.clone())
+            .unwrap_or_default(),
         source,
         is_http2: matches!(
             port.app_protocol.as_deref(),

@@ -1,6 +1,6 @@
 //! The backends of a Gateway: how routes use each, and its endpoints.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -146,6 +146,8 @@ pub struct ResolvedService {
     pub tls: Option<Arc<ResolvedBackendTls>>,
     /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
     pub endpoints: Vec<BackendEndpoint>,
+    /// The availability zone of each node that runs a gateway, if the endpoints have hints for zones.
+    pub gateway_zones: BTreeMap<String, String>,
     /// The hosts of a pool, or the one of an `ExternalName` Service. If there are any, they replace `endpoints`.
     pub hosts: Vec<ResolvedHost>,
     /// What the Service asks of kube-proxy: the path and the warning of each field.

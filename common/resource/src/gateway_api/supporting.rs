@@ -42,27 +42,17 @@ pub struct BackendService {
     /// `ClientIP`, if the Service asks for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session_affinity: Option<String>,
-    /// The preference for nearby endpoints, such as `PreferSameZone`. Topology hints are `Auto`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub traffic_distribution: Option<String>,
+    /// The availability zone of each node that runs a gateway. Empty unless an endpoint has hints for zones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub gateway_zones: BTreeMap<String, String>,
 }
 
 impl BackendService {
-    /// Takes `spec.sessionAffinity`, `spec.trafficDistribution` and the annotations of a Service.
+    /// Takes `spec.sessionAffinity` of a Service.
     #[must_use]
-    pub fn with_preferences(
-        self,
-        affinity: Option<String>,
-        distribution: Option<String>,
-        annotations: &BTreeMap<String, String>,
-    ) -> Self {
-        let hints = ["topology-mode", "topology-aware-hints"]
-            .iter()
-            .filter_map(|name| annotations.get(&format!("service.kubernetes.io/{name}")))
-            .any(|mode| mode.eq_ignore_ascii_case("auto"));
+    pub fn with_affinity(self, affinity: Option<String>) -> Self {
         Self {
             session_affinity: affinity.filter(|affinity| affinity != "None"),
-            traffic_distribution: distribution.or_else(|| hints.then(|| "Auto".to_owned())),
             ..self
         }
     }
@@ -142,6 +132,23 @@ pub struct BackendEndpoint {
     /// The mesh of the pod's sidecar, if this port is redirected to one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh: Option<String>,
+    /// Which clients should prefer it. Kubernetes derives that from `trafficDistribution`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hints: Option<Box<EndpointHints>>,
+}
+
+/// The `hints` of an endpoint in an EndpointSlice.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EndpointHints {
+    /// Names of availability zones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub for_zones: Vec<String>,
+    /// Names of nodes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub for_nodes: Vec<String>,
 }
 
 /// A Secret of type `kubernetes.io/tls`.

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use k8s_openapi::api::core::v1::Service;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::discovery::v1::{self as discovery, EndpointSlice};
 use serde_json::Value;
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::{
-    BackendEndpoint, BackendPort, BackendService, EndpointConditions,
+    BackendEndpoint, BackendPort, BackendService, EndpointConditions, EndpointHints,
 };
 
 use super::references::items;
+use crate::cluster::{FIELD_MANAGER, MANAGED_BY_LABEL};
 
 /// Label with which a slice names its Service.
 pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
@@ -32,11 +33,7 @@ pub(super) fn service_ports(service: Service) -> BackendService {
         ports: Box::<[_]>::from_iter(ports).into(),
         ..BackendService::default()
     }
-    .with_preferences(
-        spec.session_affinity,
-        spec.traffic_distribution,
-        &service.metadata.annotations.unwrap_or_default(),
-    )
+    .with_affinity(spec.session_affinity)
 }
 
 /// The ports of an EndpointSlice, and its endpoints that can get traffic.
@@ -46,8 +43,10 @@ pub(super) struct SliceEndpoints {
     pub(super) service: String,
     /// Name and number of each port.
     ports: Box<[(String, u16)]>,
-    /// Each address, and whether it is terminating.
-    addresses: Box<[(IpAddr, bool)]>,
+    /// They have no port and no mesh yet.
+    endpoints: Box<[BackendEndpoint]>,
+    /// If the Service is that of a gateway, the node and the availability zone of each pod, ready or not.
+    pub(super) gateway_nodes: Box<[(String, String)]>,
 }
 
 impl SliceEndpoints {
@@ -57,39 +56,61 @@ impl SliceEndpoints {
             let number = u16::try_from(port.port?).ok()?;
             Some((port.name.unwrap_or_default(), number))
         });
-        let addresses = slice
-            .endpoints
-            .into_iter()
-            .flatten()
-            .filter_map(|endpoint| {
-                let conditions = endpoint.conditions.unwrap_or_default();
-                EndpointConditions {
-                    ready: conditions.ready,
-                    serving: conditions.serving,
-                    terminating: conditions.terminating,
-                }
-                .serving_address(&endpoint.addresses)
-            });
+        // A slice has the labels of its Service.
+        let is_of_gateway = labels
+            .get(MANAGED_BY_LABEL)
+            .is_some_and(|manager| manager == FIELD_MANAGER);
+        let mut endpoints = Vec::new();
+        let mut gateway_nodes = Vec::new();
+        for endpoint in slice.endpoints.into_iter().flatten() {
+            if is_of_gateway {
+                gateway_nodes.extend(endpoint.node_name.zip(endpoint.zone));
+            }
+            let conditions = endpoint.conditions.unwrap_or_default();
+            let conditions = EndpointConditions {
+                ready: conditions.ready,
+                serving: conditions.serving,
+                terminating: conditions.terminating,
+            };
+            if let Some((address, is_terminating)) = conditions.serving_address(&endpoint.addresses)
+            {
+                endpoints.push(BackendEndpoint {
+                    address,
+                    port: 0,
+                    is_terminating,
+                    mesh: None,
+                    hints: endpoint.hints.map(hints),
+                });
+            }
+        }
         Self {
             service: labels.remove(SERVICE_LABEL).unwrap_or_default(),
             ports: ports.collect(),
-            addresses: addresses.collect(),
+            endpoints: endpoints.into(),
+            gateway_nodes: gateway_nodes.into(),
         }
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.addresses.iter().map(|(address, _)| *address)
+        self.endpoints.iter().map(|endpoint| endpoint.address)
     }
 
-    /// Returns the endpoints of the port with this name, and whether each is terminating.
-    fn endpoints(&self, name: &str) -> impl Iterator<Item = (SocketAddr, bool)> {
-        let ports = self.ports.iter().filter(move |port| port.0 == name);
-        ports.flat_map(|&(_, port)| {
-            self.addresses
-                .iter()
-                .map(move |&(ip, is_terminating)| (SocketAddr::new(ip, port), is_terminating))
-        })
+    pub(super) fn has_zone_hints(&self) -> bool {
+        let mut hints = self
+            .endpoints
+            .iter()
+            .filter_map(|endpoint| endpoint.hints.as_ref());
+        hints.any(|hints| !hints.for_zones.is_empty())
     }
+}
+
+fn hints(hints: discovery::EndpointHints) -> Box<EndpointHints> {
+    let zones = hints.for_zones.into_iter().flatten();
+    let nodes = hints.for_nodes.into_iter().flatten();
+    Box::new(EndpointHints {
+        for_zones: zones.map(|zone| zone.name).collect(),
+        for_nodes: nodes.map(|node| node.name).collect(),
+    })
 }
 
 /// Returns the addresses of the inbounds of a Dataplane in Universal format.
@@ -159,20 +180,24 @@ pub(super) fn with_endpoints(
     let mut service = service.clone();
     for port in &mut service.ports {
         let is_tcp = port.protocol.is_none();
-        let endpoints = slices
-            .iter()
-            .flat_map(|slice| slice.endpoints(&port.name))
-            .map(|(address, is_terminating)| BackendEndpoint {
-                address: address.ip(),
-                port: address.port().into(),
-                is_terminating,
-                mesh: if is_tcp {
-                    sidecars.mesh_at(address)
-                } else {
-                    None
-                },
-            })
-            .collect();
+        let mut endpoints = Vec::new();
+        for slice in slices {
+            let Some(&(_, number)) = slice.ports.iter().find(|(name, _)| *name == port.name) else {
+                continue;
+            };
+            for endpoint in &slice.endpoints {
+                let address = SocketAddr::new(endpoint.address, number);
+                endpoints.push(BackendEndpoint {
+                    port: number.into(),
+                    mesh: if is_tcp {
+                        sidecars.mesh_at(address)
+                    } else {
+                        None
+                    },
+                    ..endpoint.clone()
+                });
+            }
+        }
         port.set_endpoints(endpoints);
     }
     service

@@ -53,6 +53,10 @@ pub(super) struct ClusterCache {
     slices: BTreeSet<(WatchedKey, WatchedKey)>,
     addresses: BTreeSet<(IpAddr, WatchedKey)>,
     sidecars: SidecarInbounds,
+    /// Each node of a gateway pod with its availability zone, and the slices that say so.
+    gateway_nodes: BTreeMap<(String, String), BTreeSet<WatchedKey>>,
+    /// Each Service with its slices that have hints for zones.
+    hinted_slices: BTreeSet<(WatchedKey, WatchedKey)>,
     /// For each kind that is being listed, the objects that the list has not returned yet.
     unlisted: BTreeMap<WatchedKind, BTreeSet<WatchedKey>>,
     changes: CacheChanges,
@@ -72,6 +76,8 @@ impl ClusterCache {
             slices: BTreeSet::new(),
             addresses: BTreeSet::new(),
             sidecars: SidecarInbounds::default(),
+            gateway_nodes: BTreeMap::new(),
+            hinted_slices: BTreeSet::new(),
             unlisted: BTreeMap::new(),
             changes: CacheChanges::default(),
         }
@@ -125,6 +131,7 @@ impl ClusterCache {
             if let Some(CachedObject::Slice(slice)) = &new {
                 self.index_slice(&key, slice, true);
             }
+            self.move_gateways(&key, gateway_nodes(&old), gateway_nodes(&new));
             if key.kind == WatchedKind::ReferenceGrant {
                 self.selection
                     .invalidate(WatchedKind::Secret, &key.namespace);
@@ -165,9 +172,43 @@ impl ClusterCache {
     fn index_slice(&mut self, key: &WatchedKey, slice: &SliceEndpoints, is_present: bool) {
         let service = WatchedKind::Service.key(&key.namespace, &slice.service);
         self.mark_changed(&service);
-        set_member(&mut self.slices, (service, key.clone()), is_present);
+        let entry = (service, key.clone());
+        if slice.has_zone_hints() {
+            set_member(&mut self.hinted_slices, entry.clone(), is_present);
+        }
+        set_member(&mut self.slices, entry, is_present);
         for address in slice.addresses() {
             set_member(&mut self.addresses, (address, key.clone()), is_present);
+        }
+    }
+
+    /// Replaces the nodes that a slice lists. Only a node's first and last gateway change the Services with hints.
+    fn move_gateways(
+        &mut self,
+        slice: &WatchedKey,
+        old: &[(String, String)],
+        new: &[(String, String)],
+    ) {
+        let mut has_changed = false;
+        for node in new {
+            has_changed |= !self.gateway_nodes.contains_key(node);
+            self.gateway_nodes
+                .entry(node.clone())
+                .or_default()
+                .insert(slice.clone());
+        }
+        for node in old.iter().filter(|node| !new.contains(node)) {
+            let slices = self.gateway_nodes.entry(node.clone()).or_default();
+            slices.remove(slice);
+            if slices.is_empty() {
+                self.gateway_nodes.remove(node);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            for (service, _) in self.hinted_slices.clone() {
+                self.mark_changed(&service);
+            }
         }
     }
 
@@ -362,7 +403,11 @@ impl ClusterCache {
                 let slices: Vec<_> = neighbors(&self.slices, key)
                     .filter_map(|key| self.slice(key))
                     .collect();
-                Some(json!(with_endpoints(service, &slices, &self.sidecars)))
+                let mut service = with_endpoints(service, &slices, &self.sidecars);
+                if slices.iter().any(|slice| slice.has_zone_hints()) {
+                    service.gateway_zones = self.gateway_nodes.keys().cloned().collect();
+                }
+                Some(json!(service))
             }
             CachedObject::Namespace(labels) => Some(json!(KubernetesNamespace {
                 labels: labels.clone()
@@ -419,6 +464,13 @@ fn is_permitted(
 fn ports(object: &Option<CachedObject>) -> &[GatewayPort] {
     match object {
         Some(CachedObject::Api(object)) => &object.ports,
+        _ => &[],
+    }
+}
+
+fn gateway_nodes(object: &Option<CachedObject>) -> &[(String, String)] {
+    match object {
+        Some(CachedObject::Slice(slice)) => &slice.gateway_nodes,
         _ => &[],
     }
 }

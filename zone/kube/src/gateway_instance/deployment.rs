@@ -30,6 +30,8 @@ use crate::resource_sync::CLUSTER_LABEL;
 
 /// Environment variable with the additional addresses that a gateway listens on.
 const LISTEN_ADDRESSES_ENV: &str = "TORII_DP_EXTRA_LISTEN_ADDRESS";
+/// Environment variable with the node, whose nearby endpoints a gateway prefers.
+const NODE_ENV: &str = "NODE_NAME";
 /// Annotation with the replica count that the instance last requested.
 const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
 /// Seconds in which every node learns of a change of the Service's endpoints.
@@ -246,8 +248,9 @@ impl DeploymentInput<'_> {
         let mut container = common.build("kuma-gateway", args, mounts);
         // In a dual-stack cluster, a pod has one address per IP family.
         let variables = container.env.get_or_insert_default();
-        variables.retain(|variable| variable.name != LISTEN_ADDRESSES_ENV);
+        variables.retain(|variable| ![LISTEN_ADDRESSES_ENV, NODE_ENV].contains(&&*variable.name));
         variables.push(field_env_var(LISTEN_ADDRESSES_ENV, "status.podIPs"));
+        variables.push(field_env_var(NODE_ENV, "spec.nodeName"));
         if let Some(resources) = &spec.resources {
             container.resources = Some(resources.clone());
         }

@@ -1,6 +1,7 @@
 //! Renders the resources that differ between the proxies of a gateway group: listeners, connection
 //! limits and the identity certificate. Then applies the user's patches to the complete snapshot.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -92,6 +93,8 @@ pub struct PerProxyRenderer {
     ecds: EcdsListeners,
     scoped: ScopedListeners,
     sidecar: SidecarRenderer,
+    /// The load assignments for the proxy's node, each with the endpoints that it was rendered from.
+    nearby: BTreeMap<Arc<str>, (Arc<torii_ir::Endpoints>, Arc<XdsResource>)>,
 }
 
 #[derive(Debug)]
@@ -123,7 +126,12 @@ impl PerProxyRenderer {
     ) -> Rendered {
         let last = match self.last.take() {
             Some(last) if last.is_current(shared, input) => last,
-            _ => CachedProxy::new(shared, input),
+            last => {
+                if last.is_some_and(|last| last.input.telemetry != input.telemetry) {
+                    self.nearby.clear();
+                }
+                CachedProxy::new(shared, input)
+            }
         };
         let Translation {
             gateway,
@@ -159,6 +167,9 @@ impl PerProxyRenderer {
                 }
             }
         }
+        if let Some(node) = &input.telemetry.node_name {
+            self.prefer_nearby(shared, node, &mut snapshot);
+        }
         add_agent_cluster(shared, input, &mut snapshot, &mut report);
         on_demand::connect(shared, &input.telemetry, &mut snapshot, &mut report);
 
@@ -171,6 +182,31 @@ impl PerProxyRenderer {
         }
         self.last = Some(last);
         Rendered::new(snapshot, report)
+    }
+
+    /// Replaces the load assignments of the Services that have hints for `node`.
+    fn prefer_nearby(&mut self, shared: &SharedResources, node: &str, snapshot: &mut XdsSnapshot) {
+        let mut earlier = std::mem::take(&mut self.nearby);
+        for (name, endpoints) in &shared.hinted_endpoints {
+            // A cluster that Envoy has rejected has no assignment.
+            let (Some(hosts), Some(_)) = (
+                endpoints.nearby.get(node),
+                snapshot.get(TypeUrl::Endpoint, name),
+            ) else {
+                continue;
+            };
+            let resource = match earlier.remove(name) {
+                Some((source, resource)) if Arc::ptr_eq(&source, endpoints) => resource,
+                _ => Arc::new(torii_render::endpoint::render_preferring(
+                    name,
+                    endpoints,
+                    Some(hosts),
+                )),
+            };
+            snapshot.upsert(TypeUrl::Endpoint, Arc::clone(&resource));
+            self.nearby
+                .insert(name.clone(), (Arc::clone(endpoints), resource));
+        }
     }
 
     /// Chooses the form of each route table of a rendered and patched `snapshot`, and returns what is

@@ -6,6 +6,9 @@
 - kinds: [Dataplane, ZoneEgress, ZoneIngress]
   fields: [networking.admin.port]
   read_by: {zone/src/proxies/bootstrap/handler.rs: 'admin_port: admin_port(networking.admin.as_ref())'}
+- kinds: [BackendService]
+  fields: [spec.gatewayZones, 'spec.ports[].endpoints[].hints']
+  read_by: {zone/pipeline/src/gateway/per_proxy.rs: endpoints.nearby.get(node)}
 - kinds: [Gateway]
   fields: [spec.addresses]
   read_by: {zone/kube/src/gateway_provisioner/desired.rs: requested_addresses(&definition.spec.addresses)}

@@ -123,7 +123,6 @@ cases:
     name: api.shop
     spec:
       sessionAffinity: ClientIP
-      trafficDistribution: PreferSameZone
       ports:
       - name: http
         port: 80

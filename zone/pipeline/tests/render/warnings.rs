@@ -147,12 +147,12 @@ fn group_reference_in_standard_rewrite_is_reported() {
 }
 
 #[test]
-fn preferences_of_used_service_cause_warnings() {
+fn session_affinity_of_used_service_causes_warning() {
     use crate::gateway_api_updates::{gateway, route};
     let documents = [
         gateway("listeners: [{name: http, port: 80, protocol: HTTP}]"),
         route("HTTPRoute", "app", "http", "", &["app"]),
-        "type: BackendService\nname: app.ns\nspec: {sessionAffinity: ClientIP, trafficDistribution: Auto, ports: [{port: 80}]}".to_owned(),
+        "type: BackendService\nname: app.ns\nspec: {sessionAffinity: ClientIP, ports: [{port: 80}]}".to_owned(),
     ];
     let documents = documents.join("\n---\n").replace("$IP", "10.0.0.1");
     let notes = render_gateway_proxy(&parse_resources(&documents).0, "gw").notes;
@@ -160,7 +160,7 @@ fn preferences_of_used_service_cause_warnings() {
         .iter()
         .filter(|note| note.reason.contains("kube-proxy"));
     let fields: Vec<_> = notes.map(|note| &note.field).collect();
-    assert_eq!(fields, ["spec.sessionAffinity", "spec.trafficDistribution"]);
+    assert_eq!(fields, ["spec.sessionAffinity"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Translates the clusters and endpoints of Kubernetes Services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
@@ -11,6 +11,7 @@ use torii_gateway_api::{
 use torii_ir::tls::CaBundle;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
 use torii_resource::CompactMap;
+use torii_resource::gateway_api::EndpointHints;
 
 use super::{ApiInput, backend_traffic, certificate_name, stream};
 use crate::upstream::cluster::{self, ClusterSpec};
@@ -151,7 +152,40 @@ pub(super) fn endpoints(
         validator.check(endpoint, &service.source.field, report)
     });
     let reason = "the Service has no ready endpoint for this port";
-    sorted(endpoints.collect(), reason)
+    ir::Endpoints {
+        nearby: nearby(service),
+        ..sorted(endpoints.collect(), reason)
+    }
+}
+
+/// Returns the hosts that each node prefers, by the rules of kube-proxy: hints for nodes come before those for
+/// zones, and neither count unless every ready endpoint has them.
+fn nearby(service: &ResolvedService) -> BTreeMap<String, Arc<BTreeSet<String>>> {
+    let hosts_by = |names: fn(&EndpointHints) -> &Vec<String>| {
+        let mut hosts: BTreeMap<&String, Arc<BTreeSet<String>>> = BTreeMap::new();
+        for endpoint in &service.endpoints {
+            let hinted = endpoint.hints.as_deref().map(names);
+            let Some(hinted) = hinted.filter(|names| !names.is_empty() && !endpoint.is_terminating)
+            else {
+                return BTreeMap::new();
+            };
+            for name in hinted {
+                Arc::make_mut(hosts.entry(name).or_default()).insert(endpoint.address.to_string());
+            }
+        }
+        hosts
+    };
+    let by_zone = hosts_by(|hints| &hints.for_zones);
+    let mut nearby = BTreeMap::new();
+    for (node, zone) in &service.gateway_zones {
+        if let Some(hosts) = by_zone.get(zone) {
+            nearby.insert(node.clone(), Arc::clone(hosts));
+        }
+    }
+    for (node, hosts) in hosts_by(|hints| &hints.for_nodes) {
+        nearby.insert(node.clone(), hosts);
+    }
+    nearby
 }
 
 fn sorted(mut endpoints: Vec<ir::Endpoint>, reason: &'static str) -> ir::Endpoints {

@@ -56,6 +56,7 @@ pub(super) fn endpoints(
         None => no_endpoints_reason(upstream, info),
     };
     Endpoints {
+        nearby: std::collections::BTreeMap::new(),
         preferred_zone: prefers_zone.then(|| upstream.zone.clone()),
         localities: None,
         no_endpoints: endpoints.is_empty().then(reason),
