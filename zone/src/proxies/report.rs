@@ -132,7 +132,8 @@ fn proxy_type(id: &ProxyId, networking: Option<&Networking>) -> ProxyType {
 /// Returns why the proxy is not serving, or an empty string.
 fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String {
     let Some(status) = &expected.status else {
-        return "has not connected since the zone control plane started".to_owned();
+        return "has not connected since the zone control plane started or elected its leader"
+            .to_owned();
     };
     if !status.connected {
         let disconnect_reason = status.disconnect_reason.as_ref();

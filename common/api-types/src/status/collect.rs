@@ -127,7 +127,7 @@ fn node_problems(zone: &ReportedZone) -> Vec<ReportedProblem> {
     for node in &zone.nodes {
         if node.reachable == Some(false) {
             let reason = format!(
-                "node {} of zone {} is unreachable at {}: start it, or replace it with `torii zone members add`",
+                "node {} of zone {} is unreachable at {}: start it. If it has lost its data, the Helm chart replaces it, and elsewhere `torii zone members add` does",
                 node.name, zone.name, node.address
             );
             problems.push(ReportedProblem::error(ProblemCode::NodeUnreachable, reason));

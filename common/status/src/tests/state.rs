@@ -87,7 +87,8 @@ fn resource_names_same_cause_as_status_while_proxy_may_still_connect() {
     let mut absent = gateway("edge", "a", Disconnected);
     absent.activity.responses_sent = 0;
     absent.disconnected_since_unix_ms = NOW - 30_000;
-    absent.reason = "has not connected since the zone control plane started".to_owned();
+    absent.reason =
+        "has not connected since the zone control plane started or elected its leader".to_owned();
     let reports = Reports::new([zone("east", vec![absent])]);
     let in_status = &reports.status().problems[0].reason;
     for resource in routes().iter().chain(&gateways()) {

@@ -71,7 +71,7 @@ fn disconnected_proxy_is_reported_with_reason() {
     let rows = [
         (
             None,
-            "has not connected since the zone control plane started",
+            "has not connected since the zone control plane started or elected its leader",
         ),
         (Some(disconnected(None)), "not connected"),
         (
