@@ -92,6 +92,9 @@ pub struct GlobalFlags {
     /// Number of this node's scheduled backups to keep. Other files are never deleted [default: 7]
     #[arg(long, env = "TORII_GLOBAL_BACKUP_KEEP", value_name = "NUMBER")]
     pub backup_keep: Option<NonZeroU16>,
+    /// Name of the node, if it starts a new cluster [default: global-1]
+    #[arg(long, env = "TORII_GLOBAL_NODE_NAME", value_name = "NAME")]
+    pub node_name: Option<String>,
     /// IP address to advertise and listen on. Diagnostics use --diagnostics-address, and --http
     /// always uses loopback [default: the previous address, or 127.0.0.1]
     #[arg(long, env = "TORII_GLOBAL_ADDRESS", value_name = "IP")]
@@ -223,6 +226,8 @@ pub struct GlobalConfig {
     pub audit: AuditConfig,
     /// Scheduled backups, if this node saves any.
     pub backups: Option<BackupSchedule>,
+    /// Name of the node, if it starts a new cluster.
+    pub node_name: Option<String>,
     /// Advertised address for all ports. Defaults to the address in the node directory's member
     /// list, or 127.0.0.1.
     pub address: Option<IpAddr>,
@@ -332,7 +337,11 @@ impl GlobalFlags {
             },
         };
         let san = settings::flags_or_file(self.san, file.san);
-        san.iter().try_for_each(|name| check_name(name))?;
+        let node_name = self.node_name.or(file.node_name);
+        // The node's certificate has its name.
+        for name in san.iter().chain(&node_name) {
+            check_name(name)?;
+        }
         let size = self.history_size.or(file.history_size);
         let history = HistoryLimits {
             revisions: self.history_revisions.or(file.history_revisions),
@@ -360,6 +369,7 @@ impl GlobalFlags {
                 self.audit_log_max_backups.or(file.audit_log_max_backups),
             ),
             data_dir,
+            node_name,
             address: self.address.or(file.address),
             listen_address: self.listen_address.or(file.listen_address),
             san,

@@ -404,7 +404,9 @@ fn load_single_node_dir(
             SigningKey::prepare(2);
         }
     }
-    let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
+    let name = config.node_name.as_deref();
+    let create =
+        || init::init_single_node(&path, name, address, &config.san, clock::now(), has_data);
     let (node_dir, admin) = tokio::task::block_in_place(create)?;
     // The restored signing keys would reject the new token.
     if backup.is_none()

@@ -170,18 +170,23 @@ fn advertised_address(config: &ZoneConfig) -> Result<IpAddr, ZoneClusterError> {
 
 /// Keeps the name and the keys that the store has had without a cluster.
 fn create_node_dir(config: &ZoneConfig) -> Result<(), ZoneClusterError> {
-    let member = ClusterMember {
-        name: config.name.clone(),
-        address: advertised_address(config)?,
-    };
+    let address = advertised_address(config)?;
     let ca = load_ca(config, clock::now())?;
-    let keys = if store::has_data(&config.store_dir()) {
-        StoreKeys::read(&config.store_dir().join("store.keys"))?
+    let (name, keys) = if store::has_data(&config.store_dir()) {
+        (
+            None,
+            StoreKeys::read(&config.store_dir().join("store.keys"))?,
+        )
     } else {
-        StoreKeys::generate()
+        (config.raft.node_name.clone(), StoreKeys::generate())
+    };
+    let member = ClusterMember {
+        name: name.unwrap_or_else(|| config.name.clone()),
+        address,
     };
     Ok(init_zone_node(
         &config.node_dir(),
+        &config.name,
         member,
         &ca,
         keys,

@@ -100,6 +100,9 @@ pub struct ZoneFlags {
     /// first node [default: false]
     #[arg(long, env = "TORII_ZONE_RAFT", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub raft: Option<bool>,
+    /// Name of the first node, if it starts with --raft and without data [default: the zone's name]
+    #[arg(long, env = "TORII_ZONE_NODE_NAME", value_name = "NAME")]
+    pub node_name: Option<String>,
     /// REST address of a node of the zone to join. Requires --join-token-file. Only needed on the
     /// first start
     #[arg(long, env = "TORII_ZONE_JOIN", value_name = "HOST[:PORT]")]

@@ -52,8 +52,7 @@ def check_failover_without_global(global_cluster, zone):
         lambda: not any(global_cluster.api.get(f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/pods/{pod}") for pod in PODS),
     )
     members = json.loads(shell(zone, PODS[0], "torii zone members -o json"))["members"]
-    (name,) = (member["name"] for member in members if member["leader"])
-    leader = PODS[0] if name == "east" else name
+    (leader,) = (member["name"] for member in members if member["leader"])
     survivor = next(pod for pod in PODS if pod != leader)
     token = shell(zone, leader, "torii generate user-token --name jo --group mesh-system:admin --valid-for 1h").strip()
     shell(zone, leader, f"echo '{MANUAL_DATAPLANE % 'last-write'}' | torii apply -f - && torii tokens revoke --name jo")

@@ -125,7 +125,8 @@ pub fn init(
     Ok(admin_credentials(&ca, members, &secrets))
 }
 
-/// Reads the node directory of a single-node cluster, or creates it on first start.
+/// Reads the node directory of a single-node cluster, or creates it on first start. A new node is called
+/// `name`, by default `global-1`.
 ///
 /// The directory holds the CA, so the certificate is reissued on every start with the current SANs.
 /// The node key is reused, because nodes that joined later may have pinned it.
@@ -138,21 +139,28 @@ pub fn init(
 /// Fails if keys or files cannot be created or read.
 pub fn init_single_node(
     path: &Path,
+    name: Option<&str>,
     address: IpAddr,
     extra_sans: &[String],
     now: Timestamp,
     has_data: bool,
 ) -> Result<(NodeDir, Option<GlobalAdminCredentials>), InitError> {
     let ca = local_ca::load_or_create(path, CA_NAME, now)?;
+    let existing = NodeDir::exists(path)
+        .then(|| NodeDir::read(path))
+        .transpose()?;
+    let name = match &existing {
+        Some(existing) => &existing.cluster.name,
+        None => name.unwrap_or("global-1"),
+    };
     let member = ClusterMember {
-        name: "global-1".to_owned(),
+        name: name.to_owned(),
         address,
     };
     let mut names = node_sans(&member.name, address);
     names.push("localhost".to_owned());
     names.extend(extra_sans.iter().cloned());
-    if NodeDir::exists(path) {
-        let mut existing = NodeDir::read(path)?;
+    if let Some(mut existing) = existing {
         let request = CertificateRequest::for_key(&existing.key_pem.0)?.request_pem;
         let names = names.iter().map(String::as_str);
         existing.certificate_pem =
@@ -188,12 +196,13 @@ pub fn init_single_node(
     ))
 }
 
-/// Writes the node directory of a zone's first node, which has the name of the zone.
+/// Writes the node directory of a zone's first node.
 ///
 /// # Errors
 /// Fails if the certificate or the files cannot be created.
 pub fn init_zone_node(
     path: &Path,
+    zone: &str,
     member: ClusterMember,
     ca: &Ca,
     store_keys: StoreKeys,
@@ -204,7 +213,7 @@ pub fn init_zone_node(
     let node_dir = NodeDir {
         cluster: ClusterFile {
             kind: ClusterKind::Zone,
-            cluster_id: member.name.clone(),
+            cluster_id: zone.to_owned(),
             name: member.name.clone(),
             number: None,
             members: vec![member],
@@ -362,7 +371,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node");
         let address = IpAddr::from([127, 0, 0, 1]);
-        let (node_dir, _) = init_single_node(&path, address, &[], now(), false).unwrap();
+        let (node_dir, _) = init_single_node(&path, None, address, &[], now(), false).unwrap();
         let mut config = StoreConfig::single("one", dir.path().join("store"));
         config.keys = Some(node_dir.store_keys.clone());
         let store = Store::open(config, None).await.unwrap();
@@ -377,7 +386,7 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let address = IpAddr::from([127, 0, 0, 1]);
         let start =
-            |has_data| init_single_node(data.path(), address, &[], now(), has_data).unwrap();
+            |has_data| init_single_node(data.path(), None, address, &[], now(), has_data).unwrap();
         let token = |admin: Option<GlobalAdminCredentials>| admin.map(|admin| admin.token);
         let (first, admin) = start(false);
         let first_token = token(admin);

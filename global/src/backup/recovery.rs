@@ -170,9 +170,16 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(name);
         let init = |name: &str| {
-            init_single_node(&path(name), [127, 0, 0, 1].into(), &[], clock::now(), false)
-                .unwrap()
-                .0
+            init_single_node(
+                &path(name),
+                None,
+                [127, 0, 0, 1].into(),
+                &[],
+                clock::now(),
+                false,
+            )
+            .unwrap()
+            .0
         };
         let lost = Store::open(StoreConfig::single("a", path("lost")), None)
             .await

@@ -20,7 +20,7 @@ async fn bootstrap_commits_one_revision_with_working_keys_and_runs_once() {
     let address = IpAddr::from([127, 0, 0, 1]);
     let now = torii_runtime::clock::now();
     let path = dir.path().join("node");
-    let (node, admin) = init_single_node(&path, address, &[], now, false).unwrap();
+    let (node, admin) = init_single_node(&path, None, address, &[], now, false).unwrap();
     assert_eq!(cluster_id(&store.view()), None);
     let cluster = node.cluster.cluster_id;
     let secrets = node.bootstrap_secrets.unwrap();

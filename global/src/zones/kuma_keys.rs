@@ -63,7 +63,7 @@ mod tests {
         let store = Store::open(config, None).await.unwrap();
         let path = dir.path().join("node");
         let (node, _) =
-            init_single_node(&path, [127, 0, 0, 1].into(), &[], clock::now(), false).unwrap();
+            init_single_node(&path, None, [127, 0, 0, 1].into(), &[], clock::now(), false).unwrap();
         let bootstrap = crate::bootstrap::run(
             store.clone(),
             "id".to_owned(),

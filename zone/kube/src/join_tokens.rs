@@ -14,7 +14,6 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use tokio::time::Instant;
 use torii_api_types::members::MemberInfo;
-use torii_resource::Mode;
 use torii_runtime::clock;
 
 use crate::cluster::{self, ApiError, FIELD_MANAGER, MANAGED_BY_LABEL};
@@ -27,22 +26,11 @@ const TOKEN_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Intervals for polling the cluster's members: while a node is missing, and otherwise.
 const FAST_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(20);
-/// Member name of the first global node, which bootstraps the cluster without a join token.
-const BOOTSTRAP_MEMBER: &str = "global-1";
 /// A node that is unreachable for this long may have lost its data. If it still has the data, it
 /// ignores the join token.
 const MEMBER_LOST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the member name of a pod's node.
-fn member_name<'a>(mode: &'a Mode, pod: &'a str) -> &'a str {
-    match mode {
-        _ if !pod.ends_with("-0") => pod,
-        Mode::Global => BOOTSTRAP_MEMBER,
-        Mode::Zone(zone) => zone,
-    }
-}
-
-/// Returns the names of the StatefulSet's pods, which are also those of their Services.
+/// Returns the names of the StatefulSet's pods, which are also those of their Services and members.
 pub(crate) async fn node_names(
     client: &Client,
     namespace: &str,
@@ -86,22 +74,14 @@ pub(crate) async fn clear(client: &Client, namespace: &str) -> Result<(), ApiErr
 }
 
 /// The time since which each unreachable member has been unreachable.
+#[derive(Default)]
 struct NodeTracker {
-    mode: Mode,
     unreachable_since: BTreeMap<String, Instant>,
     /// Members that were issued a token to rejoin. Any other member's token has been used.
     rejoining: BTreeSet<String>,
 }
 
 impl NodeTracker {
-    fn new(mode: Mode) -> Self {
-        Self {
-            mode,
-            unreachable_since: BTreeMap::new(),
-            rejoining: BTreeSet::new(),
-        }
-    }
-
     /// Records the current reachability of the members.
     fn update(&mut self, members: &[MemberInfo], now: Instant) {
         let unreachable = members
@@ -112,19 +92,16 @@ impl NodeTracker {
                 (member.name.clone(), since.copied().unwrap_or(now))
             });
         self.unreachable_since = unreachable.collect();
-        self.rejoining.retain(|node| {
-            self.unreachable_since
-                .contains_key(member_name(&self.mode, node))
-        });
+        self.rejoining
+            .retain(|node| self.unreachable_since.contains_key(node));
     }
 
     /// Returns `true` if the node is a voter and has not been unreachable for too long.
     fn is_healthy(&self, node: &str, members: &[MemberInfo], now: Instant) -> bool {
-        let name = member_name(&self.mode, node);
         let is_voter = members
             .iter()
-            .any(|member| member.voter && member.name == name);
-        let since = self.unreachable_since.get(name);
+            .any(|member| member.voter && member.name == node);
+        let since = self.unreachable_since.get(node);
         is_voter && since.is_none_or(|since| now.duration_since(*since) < MEMBER_LOST_TIMEOUT)
     }
 }
@@ -135,9 +112,8 @@ pub(crate) async fn run(
     control_plane: ControlPlaneClient,
     namespace: String,
     stateful_set: String,
-    mode: Mode,
 ) {
-    let mut tracker = NodeTracker::new(mode);
+    let mut tracker = NodeTracker::default();
     loop {
         let interval = match reconcile(
             &client,
@@ -192,10 +168,9 @@ async fn reconcile(
     let mut data = current.data.unwrap_or_default();
     expirations.retain(|node, _| data.contains_key(node));
     let is_member = |node: &str| {
-        let name = member_name(&tracker.mode, node);
         members
             .iter()
-            .any(|member| member.voter && member.name == name)
+            .any(|member| member.voter && member.name == node)
     };
     let is_used = |node: &&String| is_member(node) && !tracker.rejoining.contains(*node);
     let used: Vec<String> = expirations.keys().filter(is_used).cloned().collect();
@@ -214,7 +189,7 @@ async fn reconcile(
             .filter(|address| *address != "None")
             .ok_or_else(|| format!("Service {node} not found, or it has no cluster IP"))?;
         let token = control_plane
-            .issue_join_token(member_name(&tracker.mode, node), address, TOKEN_TTL)
+            .issue_join_token(node, address, TOKEN_TTL)
             .await
             .map_err(|error| error.to_string())?;
         data.insert(node.clone(), ByteString(token.into_bytes()));
@@ -226,12 +201,8 @@ async fn reconcile(
         }
     }
     if node.is_none() && used.is_empty() {
-        let is_reachable = |node: &String| {
-            is_member(node)
-                && !tracker
-                    .unreachable_since
-                    .contains_key(member_name(&tracker.mode, node))
-        };
+        let is_reachable =
+            |node: &String| is_member(node) && !tracker.unreachable_since.contains_key(node);
         return Ok(nodes.iter().all(is_reachable));
     }
     let expirations = serde_json::to_string(&expirations).map_err(|error| error.to_string())?;
@@ -354,12 +325,12 @@ mod tests {
     fn member_is_presumed_lost_after_timeout() {
         let started = Instant::now();
         let node = |voter, reachable| MemberInfo {
-            name: BOOTSTRAP_MEMBER.to_owned(),
+            name: "torii-control-plane-0".to_owned(),
             voter,
             reachable,
             ..MemberInfo::default()
         };
-        let mut tracker = NodeTracker::new(Mode::Global);
+        let mut tracker = NodeTracker::default();
         let mut is_healthy = |voter, reachable, after| {
             let members = [node(voter, reachable)];
             let now = started + after;

@@ -12,6 +12,8 @@ use super::{ZoneConfig, ZoneFlags};
 pub struct RaftConfig {
     /// Whether to create the node directory. A node that has one always opens its peer port.
     pub enabled: bool,
+    /// Name of the node, if it starts a new cluster.
+    pub node_name: Option<String>,
     /// REST address of a node in the zone to join.
     pub join: Option<String>,
     /// File with the join token.
@@ -31,6 +33,7 @@ impl RaftConfig {
         let election = flags.election_timeout.or(file.election_timeout);
         Ok(Self {
             enabled: flags.raft.or(file.raft).unwrap_or(false),
+            node_name: flags.node_name.clone().or_else(|| file.node_name.clone()),
             join: flags.join.clone().or_else(|| file.join.clone()),
             join_token_file: flags
                 .join_token_file

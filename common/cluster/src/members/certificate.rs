@@ -301,7 +301,7 @@ mod tests {
         let path = temp_dir.path().join("node");
         let long_ago = clock::now() - 2 * CERTIFICATE_VALIDITY;
         let address = IpAddr::from([127, 0, 0, 1]);
-        let (node_dir, _) = init_single_node(&path, address, &[], long_ago, false).unwrap();
+        let (node_dir, _) = init_single_node(&path, None, address, &[], long_ago, false).unwrap();
         let name = &node_dir.cluster.name;
         let store = Store::open(
             StoreConfig::single(name, temp_dir.path().join("store")),

@@ -36,7 +36,7 @@ if [ -n "${LISTEN_ADDRESS:-}" ]; then
     done
     # The volume may be full.
     echo "$entry" > "$HOME/service-address" || true
-    set -- "$@" --address "${entry%% *}" --listen-address "$LISTEN_ADDRESS" --san "$SAN,$POD_NAME"
+    set -- "$@" --node-name "$POD_NAME" --address "${entry%% *}" --listen-address "$LISTEN_ADDRESS" --san "$SAN,$POD_NAME"
     if [ "$role" = zone ] && [ ! -e "$join_dir/peer" ]; then
         set -- "$@" --raft
     fi

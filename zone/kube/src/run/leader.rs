@@ -158,7 +158,6 @@ impl Replica {
                 clients.primary.client.fenced_by(leadership),
                 flags.namespace.clone(),
                 stateful_set.clone(),
-                clients.primary.mode(),
             ));
             tasks.spawn(placement::run(
                 client.clone(),
