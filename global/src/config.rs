@@ -190,6 +190,17 @@ pub struct GlobalFlags {
         default_missing_value = "true"
     )]
     pub defer_rsa_keys: Option<bool>,
+    /// The data directory is lost with its Kubernetes pod. Refuse the writes that belong in the cluster,
+    /// and acknowledge the others once `torii-kube` has saved them [default: false]
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_EPHEMERAL",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub ephemeral: Option<bool>,
     /// Accept this zone without a token from the given addresses (repeatable), for Kuma zones up to
     /// 2.14, which send none. Any client at these addresses that uses the zone's name receives the
     /// private keys of all meshes. Without a CIDR, only this host is allowed
@@ -237,6 +248,8 @@ pub struct GlobalConfig {
     pub san: Vec<String>,
     /// Whether a new cluster starts with only Ed25519 signing keys.
     pub defer_rsa_keys: bool,
+    /// Whether the data directory is lost with its pod.
+    pub ephemeral: bool,
     /// KDS port.
     pub kds_port: u16,
     /// REST port.
@@ -374,6 +387,7 @@ impl GlobalFlags {
             listen_address: self.listen_address.or(file.listen_address),
             san,
             defer_rsa_keys: self.defer_rsa_keys.or(file.defer_rsa_keys).unwrap_or(false),
+            ephemeral: self.ephemeral.or(file.ephemeral).unwrap_or(false),
             kds_port: self.kds_port.or(file.kds_port).unwrap_or(KDS_PORT),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             api_cert_file: self.api_cert_file.or(file.api_cert_file),

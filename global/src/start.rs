@@ -15,7 +15,9 @@ use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::{self, CertificateRole};
 use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
-use torii_api::{Api, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_api::{
+    Api, OidcProviders, ServerInfo, StateBackup, TokenKeys, admin::admin_socket, router_with,
+};
 use torii_audit::{AuditLog, Via};
 use torii_auth::keys::SigningKey;
 use torii_auth::local_ca;
@@ -27,7 +29,7 @@ use torii_cluster::node_dir::NodeDir;
 use torii_cluster::store;
 use torii_console::WebConsole;
 use torii_reconcile::{ReconcileStatus, Reconciler};
-use torii_resource::Mode;
+use torii_resource::{Mode, Revision};
 use torii_runtime::{Blocker, Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit};
 use torii_store::Store;
 use torii_telemetry::diagnostics;
@@ -124,11 +126,22 @@ pub async fn run(
     let mut store_config = store::config(&node_dir, config.store_dir(), config.raft_timeouts);
     config.history.apply(&mut store_config);
     let store = store::open(store_config.clone(), &dialer).await?;
+    let (backed_up, backup_revision) = watch::channel(Revision::default());
+    let state_backup = config.ephemeral.then(|| StateBackup {
+        // Without the directory nothing is saved, so no write is acknowledged.
+        dir: config.recovery_dir.clone().unwrap_or_default(),
+        revision: backup_revision,
+    });
     if let Some(dir) = &config.recovery_dir {
         if !multi_node && node_dir.bootstrap_secrets.is_some() && recovery::exists(dir) {
             Box::pin(recovery::restore_store(dir, &store)).await?;
         }
-        let backups = recovery::run(dir.clone(), store.clone(), node_dir.ca_pem.clone());
+        let backups = recovery::run(
+            dir.clone(),
+            store.clone(),
+            node_dir.ca_pem.clone(),
+            backed_up,
+        );
         tasks.spawn_loop("recovery directory", backups);
     }
     let audit_log = AuditLog::open(config.audit.clone(), format!("node {node}"));
@@ -287,6 +300,7 @@ pub async fn run(
         .with_admission_hooks(Arc::new(hooks))
         .with_key_users(Arc::new(queries.clone()))
         .with_failures(Arc::new(queries.clone()))
+        .with_state_backup(state_backup)
         .with_oidc_providers(oidc_providers.clone())
         .with_traffic(shared.traffic.all.clone())
         .with_audit_log(audit_log.clone())

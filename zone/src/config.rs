@@ -198,6 +198,17 @@ pub struct ZoneFlags {
         default_missing_value = "true"
     )]
     pub http: Option<bool>,
+    /// The data directory is lost with its Kubernetes pod. Refuse the writes that belong in the cluster,
+    /// and acknowledge the others once `torii-kube` has saved them [default: false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_EPHEMERAL",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub ephemeral: Option<bool>,
     /// Maximum time that a route update waits for its new clusters to warm in Envoy. A starting proxy
     /// waits at most 2s [default: 10s]
     #[arg(long, env = "TORII_ZONE_WARMING_TIMEOUT", value_name = "DURATION")]
@@ -300,6 +311,8 @@ pub struct ZoneConfig {
     pub diagnostics: SocketAddr,
     /// Whether plain HTTP is served on loopback.
     pub http: bool,
+    /// Whether the data directory is lost with its pod.
+    pub ephemeral: bool,
     /// Maximum time that a route update waits for clusters to warm.
     pub warming_timeout: Duration,
     /// Grace period before a disconnected proxy is deregistered.
@@ -415,6 +428,7 @@ impl ZoneFlags {
             ))?,
             diagnostics,
             http: self.http.or(file.http).unwrap_or(false),
+            ephemeral: self.ephemeral.or(file.ephemeral).unwrap_or(false),
             warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 10),
             deregistration_delay: seconds(self.deregistration_delay, file.deregistration_delay, 10),
             name_only_dataplane_tokens: self

@@ -25,7 +25,7 @@ use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::RestCertificateError;
 use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
-use torii_api::{Api, OidcConfigError, ServerInfo, TokenKeys, router_with};
+use torii_api::{Api, OidcConfigError, ServerInfo, StateBackup, TokenKeys, router_with};
 use torii_audit::AuditLog;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::token::TokenFileError;
@@ -220,6 +220,7 @@ struct Components {
     reconcile_status: ReconcileStatus,
     keys: TokenKeys,
     audit_log: AuditLog,
+    state_backup: Option<StateBackup>,
 }
 
 impl Components {
@@ -395,6 +396,10 @@ impl Components {
             is_leader,
             keys: node.keys.clone(),
             audit_log: node.audit_log.clone(),
+            state_backup: config.ephemeral.then(|| StateBackup {
+                dir: config.data_dir.clone(),
+                revision: node.backed_up.subscribe(),
+            }),
         }
     }
 
@@ -439,6 +444,7 @@ impl Components {
         .with_key_users(Arc::new(kds_client.queries.clone()))
         .with_failures(Arc::new(kds_client.queries.clone()))
         .with_audit_log(self.audit_log.clone())
+        .with_state_backup(self.state_backup.clone())
         .with_stop(shutdown.token())
         .with_traffic(kds_client.traffic.reports.clone())
     }

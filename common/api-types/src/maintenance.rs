@@ -9,6 +9,9 @@ use crate::tokens::TokenRecord;
 /// File in a zone's data directory that makes it refuse proxies. `torii-kube` creates it with a
 /// restored zone, and deletes it when that has the cluster's objects.
 pub const AWAITS_CLUSTER_FILE: &str = "awaits-cluster";
+/// Start of the names of empty files beside a control plane's backup. `torii-kube` deletes each once the state
+/// Secret has the backup as it was when the file appeared, or a later one.
+pub const SAVE_REQUEST_PREFIX: &str = "save-request-";
 
 /// Ids of the store's encryption keys. The first is the active key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

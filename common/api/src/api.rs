@@ -140,6 +140,8 @@ pub struct Api {
     pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
     /// Finds recent failed requests. `None` if this server knows no zone.
     pub(crate) failures: Option<Arc<dyn FailureSource>>,
+    /// Set if the store is lost with its pod.
+    pub state_backup: Option<crate::StateBackup>,
     /// The providers for single sign-on.
     pub(crate) oidc_providers: OidcProviders,
     /// Details returned by `GET /`.
@@ -175,6 +177,7 @@ impl Api {
             admission_hooks: Arc::new(NoopAdmissionHooks),
             key_users: None,
             failures: None,
+            state_backup: None,
             oidc_providers: OidcProviders::default(),
             server_info: Arc::new(server_info),
             scheme: "https",
@@ -230,6 +233,13 @@ impl Api {
     #[must_use]
     pub fn with_failures(mut self, failures: Arc<dyn FailureSource>) -> Self {
         self.failures = Some(failures);
+        self
+    }
+
+    /// Sets what outlasts the store, if that is lost with its pod.
+    #[must_use]
+    pub fn with_state_backup(mut self, state_backup: Option<crate::StateBackup>) -> Self {
+        self.state_backup = state_backup;
         self
     }
 

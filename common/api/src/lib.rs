@@ -11,11 +11,13 @@
 //! - Who owns a resource that a pipeline applied, and what `--prune` deletes:
 //!   `resources/owner_label.rs`.
 //! - Whether a provider's user may log in, and with which name and groups: `login/claims.rs`.
+//! - Which writes a control plane without a volume takes, and when it acknowledges them: `ephemeral.rs`.
 //! - Whether a join token has been used: `tokens/join.rs`.
 
 pub mod admin;
 mod api;
 pub mod authn;
+mod ephemeral;
 pub mod inspect;
 mod login;
 pub mod resources;
@@ -30,6 +32,7 @@ pub use api::{AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ServerInfo}
 pub use authn::authz::reports::ReportFilter;
 pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;
+pub use ephemeral::StateBackup;
 pub use login::{OidcConfigError, OidcProviders};
 pub use resources::batch::change_plan::{PlanSource, Planner, ProposedChange};
 pub use resources::batch::{AppliedBatch, AppliedDocument};

@@ -6,12 +6,13 @@ use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::Instant;
 use torii_auth::local_ca::{self, CA_CERTIFICATE, LocalCaError};
 use torii_auth::tls::{Ca, TlsError, write_private};
 use torii_cluster::ca_state::{self, CA_KEY};
-use torii_resource::ResourceKey;
 use torii_resource::kinds::GlobalSecret;
+use torii_resource::{ResourceKey, Revision};
 use torii_runtime::clock;
 use torii_store::backup::{Backup, write_view};
 use torii_store::{ClusterVersion, Proposal, Restore, Store, View};
@@ -139,14 +140,22 @@ fn save(dir: &Path, view: &View, ca_pem: &str) -> io::Result<()> {
     write_private(&dir.join(BACKUP_FILE), &backup)
 }
 
-/// Keeps `dir` up to date until the store stops.
-pub(crate) async fn run(dir: PathBuf, store: Store, ca_pem: String) {
+/// Keeps `dir` up to date until the store stops, and sends the revision of each backup to `backed_up`.
+pub(crate) async fn run(
+    dir: PathBuf,
+    store: Store,
+    ca_pem: String,
+    backed_up: watch::Sender<Revision>,
+) {
     loop {
         let view = store.view();
         let revision = view.revision();
         let started = Instant::now();
         let saved = tokio::task::block_in_place(|| save(&dir, &view, &ca_pem));
         drop(view);
+        if saved.is_ok() {
+            backed_up.send_replace(revision);
+        }
         tokio::time::sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
         if let Err(error) = saved {
             tracing::warn!(%error, "failed to update --recovery-dir; retrying");

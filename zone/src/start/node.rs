@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use tokio::sync::watch;
 use torii_api::admin::admin_socket;
 use torii_api::rest_certificate::{self, CertificateRole};
 use torii_api::{OidcProviders, TokenKeys};
 use torii_audit::AuditLog;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::{local_ca, token};
+use torii_resource::Revision;
 use torii_runtime::{Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit};
 use torii_store::{Store, StoreConfig};
 use torii_telemetry::diagnostics;
@@ -34,6 +36,8 @@ pub(super) struct Node {
     pub(super) oidc_providers: OidcProviders,
     pub(super) api_certificate: Option<Arc<CertificateFiles>>,
     pub(super) telemetry: Metrics,
+    /// The revision for which the file of zone-only state is current.
+    pub(super) backed_up: watch::Sender<Revision>,
 }
 
 /// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
@@ -118,6 +122,7 @@ pub(super) async fn run_node(
         oidc_providers,
         api_certificate,
         telemetry,
+        backed_up: watch::Sender::default(),
     };
     node.spawn_tasks(&store, &tasks);
     ports.serve(
@@ -137,7 +142,7 @@ pub(super) async fn run_node(
     tasks.join(SHUTDOWN_TIMEOUT).await;
     node.audit_log.close().await;
     // Save what the last requests wrote.
-    local_state::save(&store.view(), &config.data_dir);
+    local_state::save(&store.view(), &config.data_dir, config.ephemeral);
     close(&store, node.cluster).await;
     Ok(())
 }
@@ -192,7 +197,12 @@ async fn prepare(
 impl Node {
     fn spawn_tasks(&self, store: &Store, tasks: &Tasks) {
         let config = &self.config;
-        let save_local_state = local_state::run(store.clone(), config.data_dir.clone());
+        let save_local_state = local_state::run(
+            store.clone(),
+            config.data_dir.clone(),
+            config.ephemeral,
+            self.backed_up.clone(),
+        );
         tasks.spawn_loop("local state file", save_local_state);
         self.oidc_providers.spawn_discovery(tasks);
         if let Some(files) = self.api_certificate.clone() {

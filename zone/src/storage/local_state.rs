@@ -3,7 +3,9 @@
 //! cannot be recomputed.
 //!
 //! A zone that loses its store recovers everything else from the global control plane. With this
-//! file, it keeps its identity even on another host.
+//! file, it keeps its identity even on another host. A zone without a volume also saves its [`history`].
+
+mod history;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -12,12 +14,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::sync::watch;
 use torii_api::resources::system_change;
 use torii_auth::tls::write_private;
 use torii_resource::kinds::KubernetesService;
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
-use torii_resource::{Resource, gateway_api};
+use torii_resource::{Resource, Revision, gateway_api};
 use torii_runtime::clock;
 use torii_store::backup::{Backup, Header};
 use torii_store::{
@@ -26,6 +29,7 @@ use torii_store::{
 use torii_vip::{ActiveVipCidrs, VipAllocator, VipLeases};
 
 use crate::storage::replica;
+use history::History;
 
 /// Name of the file, which contains private keys.
 pub(crate) const FILE_NAME: &str = "own.backup";
@@ -161,25 +165,41 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> Result<bool, LocalStat
     Ok(true)
 }
 
-/// Writes the store's zone-only state to the file if it differs.
-pub(crate) fn save(view: &View, dir: &Path) {
+/// Writes the store's zone-only state to the file if it differs. Returns whether the file has it.
+pub(crate) fn save(view: &View, dir: &Path, is_ephemeral: bool) -> bool {
     let path = dir.join(FILE_NAME);
-    let resources = resources_to_save(view);
+    let mut resources = resources_to_save(view);
+    if is_ephemeral {
+        History::of(view).add_to(&mut resources, view);
+    }
     let up_to_date = read(&path).is_ok_and(|saved| saved == resources);
     if !up_to_date && let Err(error) = write(&path, view, resources) {
         tracing::warn!(%error, "failed to save zone state file");
+        return false;
     }
+    true
 }
 
-/// Keeps the file in sync with the store until the store stops.
-pub(crate) async fn run(store: Store, dir: PathBuf) {
+/// Keeps the file in sync with the store until the store stops, and sends each revision that the file is
+/// current for to `backed_up`.
+pub(crate) async fn run(
+    store: Store,
+    dir: PathBuf,
+    is_ephemeral: bool,
+    backed_up: watch::Sender<Revision>,
+) {
     loop {
         // One write covers all changes that were made during the previous one.
         let view = store.view();
-        let mut changes = store.watch(view.revision());
-        save(&view, &dir);
+        let mut revision = view.revision();
+        let mut changes = store.watch(revision);
+        let is_saved = save(&view, &dir, is_ephemeral);
+        let history = is_ephemeral.then(|| History::of(&view));
         drop(view);
         loop {
+            if is_saved {
+                backed_up.send_replace(revision);
+            }
             match changes.next().await {
                 Some(StoreEvent::Batch(batch)) => {
                     let vip_allocator = allocator(&store.view());
@@ -187,9 +207,14 @@ pub(crate) async fn run(store: Store, dir: PathBuf) {
                         .changes
                         .iter()
                         .flat_map(|item| item.before.iter().chain(&item.after));
-                    if versions.any(|item| should_save(vip_allocator, item)) {
+                    if versions.any(|item| should_save(vip_allocator, item))
+                        || history
+                            .as_ref()
+                            .is_some_and(|history| history.is_changed_by(&batch))
+                    {
                         break;
                     }
+                    revision = batch.revision;
                 }
                 Some(StoreEvent::Snapshot(_)) => break,
                 None => return,
@@ -221,7 +246,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         let store = open(dir, "first").await;
-        tokio::spawn(run(store.clone(), dir.to_owned()));
+        tokio::spawn(run(
+            store.clone(),
+            dir.to_owned(),
+            false,
+            watch::Sender::default(),
+        ));
         let key = TokenFamily::User.signing_key(1);
         let proposal = Proposal {
             changes: vec![create_secret(key.clone(), "pem")],
@@ -294,7 +324,7 @@ mod tests {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        save(&store.view(), dir.path());
+        save(&store.view(), dir.path(), false);
         let saved = read(&dir.path().join(FILE_NAME)).unwrap();
         let names: Vec<_> = saved.iter().map(|saved| &saved.key.name).collect();
         assert_eq!(names, ["applied.shop"]);
@@ -307,7 +337,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         let store = open(dir, "first").await;
-        tokio::spawn(run(store.clone(), dir.to_owned()));
+        tokio::spawn(run(
+            store.clone(),
+            dir.to_owned(),
+            false,
+            watch::Sender::default(),
+        ));
         let file = dir.join(FILE_NAME);
         eventually("the file exists", async || file.exists()).await;
         let chosen = VipCidrs::parse(["10.9.0.0/16"]).unwrap();

@@ -160,7 +160,7 @@ fn emergency(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     Ok(Some(reason))
 }
 
-fn on_unprotected(headers: &HeaderMap) -> Result<OnUnprotected, Problem> {
+pub(crate) fn on_unprotected(headers: &HeaderMap) -> Result<OnUnprotected, Problem> {
     let Some(value) = headers.get(OnUnprotected::HEADER) else {
         return Ok(OnUnprotected::Refuse);
     };

@@ -163,6 +163,7 @@ pub(crate) async fn log_out(request: AuthenticatedRequest) -> Result<Response, P
                 result => break result?,
             }
         }
+        crate::ephemeral::wait_until_saved(&request.api, &request.principal).await?;
     }
     let revoked = id.is_some();
     Ok(json::response(StatusCode::OK, &LogoutResponse { revoked }))

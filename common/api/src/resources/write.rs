@@ -22,6 +22,7 @@ use torii_store::{Committed, Error as StoreError, IdempotencyKey, Outcome, Propo
 use crate::api::Api;
 use crate::authn::authz::{self, write::WriteContext};
 use crate::authn::lockout;
+use crate::ephemeral;
 use crate::resources::edge_policies;
 use crate::resources::owner_label::BatchOwner;
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
@@ -236,6 +237,7 @@ pub(crate) async fn commit_all(
     idempotency_key: Option<&IdempotencyKey>,
     metadata: &MetadataUpdates,
 ) -> Result<CommittedBatch, BatchError> {
+    ephemeral::check_write(api, principal, intents)?;
     let pruning = owner.filter(|owner| owner.prune);
     let mut kinds: BTreeSet<&str> = intents
         .iter()

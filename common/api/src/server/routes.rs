@@ -20,7 +20,8 @@ use utoipa_axum::router::UtoipaMethodRouter;
 
 use crate::admin::audit;
 use crate::api::Api;
-use crate::authn::authz::AccessPolicyCache;
+use crate::authn::request::on_unprotected;
+use crate::ephemeral;
 use crate::server::problem::Problem;
 use crate::server::{http_errors, openapi};
 
@@ -155,6 +156,7 @@ impl Routes {
     }
 
     pub(crate) fn into_router(self, api: &Api) -> Router<Api> {
+        let api = Arc::new(api.clone());
         let mut paths: BTreeMap<String, (Vec<RestRoute>, MethodRouter<Api>)> = BTreeMap::new();
         for Entry { route, handler, .. } in self.0 {
             let (routes, handlers) = paths.entry(route.path.clone()).or_default();
@@ -165,7 +167,7 @@ impl Routes {
             .into_iter()
             .fold(Router::new(), |router, (path, (routes, handlers))| {
                 let layer = middleware::from_fn_with_state(
-                    (Arc::from(routes), Arc::clone(&api.access)),
+                    (Arc::from(routes), Arc::clone(&api)),
                     authorize,
                 );
                 router.route(&path, handlers.layer(layer))
@@ -201,9 +203,9 @@ fn only_operation(paths: Paths) -> (Method, String, Operation) {
     }
 }
 
-/// Authorizes a request before its body is read.
+/// Authorizes a request before its body is read, and holds back the acknowledgment of a write until that lasts.
 async fn authorize(
-    State((routes, access)): State<(Arc<[RestRoute]>, Arc<AccessPolicyCache>)>,
+    State((routes, api)): State<(Arc<[RestRoute]>, Arc<Api>)>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -229,20 +231,32 @@ async fn authorize(
         }
         action => action,
     };
-    let allowed = match request.extensions().get::<Principal>() {
-        Some(principal) => {
-            let permissions = access.permissions(principal.identity());
-            permissions
-                .check(action)
-                .or_else(|denied| permissions.check(route.action).map_err(|_| denied))
-                .map_err(Problem::from)
-        }
-        None => Err(Problem::unauthenticated("Unauthenticated")),
+    let Some(principal) = request.extensions().get::<Principal>().cloned() else {
+        return Problem::unauthenticated("Unauthenticated").into_response();
     };
-    match allowed {
-        Ok(()) => next.run(request).await,
-        Err(problem) => problem.into_response(),
+    let permissions = api.permissions(principal.identity());
+    if let Err(denied) = permissions.check(action)
+        && permissions.check(route.action).is_err()
+    {
+        return Problem::from(denied).into_response();
     }
+    let is_write = route.method != Method::GET
+        && matches!(
+            action,
+            Action::WriteResource(_)
+                | Action::ManageTokens
+                | Action::ManageMembers
+                | Action::ManageStore
+        );
+    let choice = on_unprotected(request.headers()).unwrap_or_default();
+    let response = next.run(request).await;
+    if is_write && response.status().is_success() {
+        let principal = principal.with_unprotected(choice);
+        if let Err(problem) = ephemeral::wait_until_saved(&api, &principal).await {
+            return problem.into_response();
+        }
+    }
+    response
 }
 
 /// Returns whether the request asks for a dry run, and the route would act on it for real.

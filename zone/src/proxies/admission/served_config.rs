@@ -84,6 +84,10 @@ fn check_replica(revision: u64, served: &str) -> Result<(), Status> {
 impl ProxyAdmission {
     /// Checks that this node would not take a proxy back from the version that it serves.
     pub(super) fn check_served(&self, served: &str) -> Result<(), Status> {
+        // Each replica without a volume counts its own revisions, and serves only once it has the cluster's objects.
+        if self.api.state_backup.is_some() {
+            return Ok(());
+        }
         let view = self.store.view();
         // What the leader lacks is lost, so waiting for it would lock the proxy out.
         if !self.store.is_leader() {

@@ -42,6 +42,7 @@ pub(crate) async fn start(
     if !batch.violations.is_empty() {
         return Err(batch.into_problem(Vec::new()).into());
     }
+    crate::ephemeral::check_write(&request.api, &request.principal, &batch.intents)?;
     super::require_confirmation(&request.principal, &batch.skipped_restrictions)?;
     batch.add_intent_warnings(&request).await?;
     let api = &request.api;
